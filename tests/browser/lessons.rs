@@ -112,12 +112,6 @@ fn exercise_3_loses_a_write_without_votes_and_leads_to_an_own_node() {
     let is_loss = |row: &&String| row.starts_with("Acknowledged, then lost | balance");
     let loss = seen.rows.iter().find(is_loss).expect("a lost write");
     assert!(loss.ends_with("| none"), "{loss}");
-    // The split vote goes on while the student reads its card.
-    assert!(
-        seen.rows
-            .iter()
-            .any(|row| row.starts_with("New terms | 3 (term 1 → 4)"))
-    );
     seen.has_text("cluster init");
     seen.has_text("--level votes");
 }

@@ -105,7 +105,7 @@ fn simulated_chaos_has_one_count_of_lost_writes_and_a_cause_for_each() {
 /// How many writes a live run loses depends on the machine.
 #[test]
 fn live_chaos_has_one_count_of_lost_writes_and_a_cause_for_each() {
-    let run = ["--seed=3", "--for=3s", "--rate=50"];
+    let run = ["--seed=3", "--for=5s", "--rate=50"];
     let options = [&run[..], &["--faults=partition", "--target=leader"]].concat();
 
     let counts = MODES.map(|mode| assert_one_count(mode, &options));

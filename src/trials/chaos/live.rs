@@ -4,7 +4,7 @@
 //! cluster settles, reads every key, and deletes its keys again.
 
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use futures_util::future::OptionFuture;
 use futures_util::{StreamExt, TryStreamExt, stream};
@@ -38,6 +38,9 @@ const MAX_RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);
 
 const CONCURRENT_DELETES: usize = 8;
 
+/// How much of the time before the run its page shows.
+const LEAD_TIME: Duration = Duration::from_secs(1);
+
 /// A plan and the cluster to play it on.
 pub(crate) struct LiveRun {
     pub plan: Arc<Plan>,
@@ -49,15 +52,18 @@ pub(crate) struct LiveRun {
     pub progress: Box<dyn Fn(usize, u64) + Send + Sync>,
     /// Ends the run early. The run still heals all faults and records its end.
     pub interrupted: CancellationToken,
+    /// Whether the run gets a page, which needs the recording of the cluster.
+    pub is_drawn: bool,
 }
 
 impl LiveRun {
     /// Plays the plan. If another client runs beside it, `load_ended` announces its end: the schedule ends with that
-    /// client at the latest, and the cluster settles only after it.
+    /// client at the latest, and the cluster settles only after it. Also returns the recording of a run that is drawn.
     pub(crate) async fn play(
         &self,
         load_ended: Option<&CancellationToken>,
-    ) -> Result<RecordedRun, LiveError> {
+    ) -> Result<(RecordedRun, Option<String>), LiveError> {
+        let started = Instant::now();
         let control = self.control.clone();
         let driver = LiveDriver::connect(control, ISSUER, RESPONSE_TIMEOUT).await?;
         let response_timeout = response_timeout(driver.store());
@@ -89,12 +95,25 @@ impl LiveRun {
         let mut run = self.record_end(&driver, &workload, schedule_end).await;
         run.messages = messages.map(|(now, before)| now.since(before));
 
+        // The deletes below can be lost too, and the page must not count what the verdict does not.
+        let recording = self.recording_since(started).await;
+
         // An engine's many keys go with its temporary cluster.
         if run.is_shared || !driver.subject().is_behind_gateway() {
             self.remove_keys(&driver, &run.keys, workload.operation_timeout())
                 .await;
         }
-        Ok(run)
+        Ok((run, recording))
+    }
+
+    /// Only the page uses the recording, so a failure to fetch it must not cost the verdict.
+    async fn recording_since(&self, started: Instant) -> Option<String> {
+        if !self.is_drawn {
+            return None;
+        }
+
+        let span = started.elapsed() + LEAD_TIME;
+        self.control.recorded_text(span).await.ok()
     }
 
     /// Returns the keys that the run writes and reads back.

@@ -61,6 +61,8 @@ pub(crate) struct PlayError(pub(crate) String);
 #[derive(Default)]
 pub(crate) struct PlayedRun {
     pub(crate) run: RecordedRun,
+    /// The text of the cluster's recording, if the run is drawn and there is one.
+    pub(crate) recording: Option<String>,
     command_status: Option<ExitStatus>,
     /// What the run could not observe of the user's command.
     gaps: Record,
@@ -161,9 +163,11 @@ impl PlannedRun {
             OptionFuture::from(command).await.transpose()
         };
 
-        let (run, command_status) = tokio::join!(playing, running);
+        let (played, command_status) = tokio::join!(playing, running);
+        let (run, recording) = played.map_err(|error| PlayError(error.to_string()))?;
         Ok(PlayedRun {
-            run: run.map_err(|error| PlayError(error.to_string()))?,
+            run,
+            recording,
             command_status: command_status?,
             ..PlayedRun::default()
         })
@@ -231,6 +235,7 @@ impl PlannedRun {
             command_status,
             gaps,
             explained,
+            ..
         } = played;
         let began = Instant::now();
         let judge = self.judge();

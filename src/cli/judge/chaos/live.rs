@@ -4,7 +4,7 @@
 //! follows. If a user stops the cluster's time, the nodes cannot settle, so the run ends without a verdict.
 
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use futures_util::FutureExt;
 use futures_util::future::FusedFuture;
@@ -31,9 +31,6 @@ use crate::trials::chaos::members;
 use crate::trials::chaos::trial::{PlannedRun, PlayError, PlayedRun};
 use crate::trials::harness::observer::describe_error;
 use crate::trials::harness::temporary_cluster::TemporaryCluster;
-
-/// How much of the time before the run its page shows.
-const LEAD_TIME: Duration = Duration::from_secs(1);
 
 /// How long a run whose time was stopped may take to heal its faults.
 const HEALING_TIME: Duration = Duration::from_secs(3);
@@ -166,20 +163,13 @@ impl LiveChaos<'_> {
             control.clone(),
             prefix,
             interrupted.child_token(),
+            self.args.html.is_some(),
         );
-        let started = Instant::now();
-        let played = self
+        let mut played = self
             .play_while_time_runs(cluster, &mut planned, &live, time.stops)
             .await?;
 
-        // Only the page uses the recording, so a failure to fetch it must not cost the verdict.
-        let recorded = match self.args.html {
-            Some(_) => control
-                .recorded_text(started.elapsed() + LEAD_TIME)
-                .await
-                .ok(),
-            None => None,
-        };
+        let recorded = played.recording.take();
         Ok(EndedRun {
             planned,
             played,
@@ -293,6 +283,7 @@ fn live_run(
     control: ControlClient,
     prefix: String,
     interrupted: CancellationToken,
+    is_drawn: bool,
 ) -> LiveRun {
     let log_args = global.clone();
     let progress_args = global.clone();
@@ -307,6 +298,7 @@ fn live_run(
             out::detail(&progress_args, &line);
         }),
         interrupted,
+        is_drawn,
     }
 }
 
