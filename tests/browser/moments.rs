@@ -6,6 +6,7 @@ use cluster::internals::model::recording::{EntryView, Operation, Record, State};
 use cluster::internals::model::wire::control::NodeState;
 use serde_json::{Value, json};
 
+use crate::going_forward::REBOOT;
 use crate::support::{Home, Up, cluster_in};
 use crate::webdriver::Page;
 
@@ -57,7 +58,7 @@ fn line_leads_to_the_moment_after_it_and_home_to_empty_nodes() {
     // Going back begins another run, which has none of these positions.
     up.play("time back");
     page.until("the present", "return viewpoint.moment === null", &[]);
-    page.close();
+    page.close_despite(REBOOT);
 }
 
 #[test]
