@@ -45,9 +45,7 @@ pub(crate) async fn query_living_nodes(
     client: &DataClient,
     nodes: Vec<DesiredState>,
 ) -> Vec<NodeRow> {
-    let is_dead =
-        |node: &DesiredState| !node.alive || node.crash.is_some() || node.cannot_start.is_some();
-    query_unless(is_dead, client, nodes).await
+    query_unless(DesiredState::is_dead, client, nodes).await
 }
 
 async fn query_unless(

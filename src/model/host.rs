@@ -7,6 +7,7 @@ use tokio_util::sync::{CancellationToken, DropGuard};
 
 use crate::base::types::NodeId;
 use crate::model::faults::target::TargetError;
+use crate::model::wire::control::NodeState;
 
 /// The client that requested a change.
 ///
@@ -58,6 +59,25 @@ pub struct DesiredState {
     pub crash: Option<String>,
     /// Why the node cannot start, and what to do.
     pub cannot_start: Option<String>,
+}
+
+impl DesiredState {
+    /// Returns the state of the node as far as the host knows it without asking the node.
+    pub(crate) fn state(&self) -> NodeState {
+        if !self.alive {
+            NodeState::Killed
+        } else if self.crash.is_some() || self.cannot_start.is_some() {
+            NodeState::Down
+        } else if self.paused {
+            NodeState::Paused
+        } else {
+            NodeState::Up
+        }
+    }
+
+    pub(crate) fn is_dead(&self) -> bool {
+        matches!(self.state(), NodeState::Killed | NodeState::Down)
+    }
 }
 
 /// Why a host could not carry out a request.

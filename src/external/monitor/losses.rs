@@ -25,7 +25,7 @@ use crate::base::types::{EntryId, NodeId};
 use crate::base::value::Key;
 use crate::external::monitor::ledger::{Comparison, Write, digest};
 use crate::external::monitor::roles::{LeaderPeriod, Roles};
-use crate::external::monitor::{PROBE_INTERVAL, PROBE_TIMEOUT, Shared, State, is_dead};
+use crate::external::monitor::{PROBE_INTERVAL, PROBE_TIMEOUT, Shared, State};
 use crate::model::losses::explained::{MAX_EXPLAINED, summarize};
 use crate::model::losses::push_latest;
 use crate::model::wire::control::{LostTotals, MissingWrites};
@@ -86,7 +86,7 @@ impl Shared {
     fn settled(&self) -> Option<Settled> {
         let nodes = self.nodes();
         let ids = |dead| {
-            let selected = nodes.iter().filter(|node| is_dead(node) == dead);
+            let selected = nodes.iter().filter(|node| node.is_dead() == dead);
             selected.map(|node| node.id.clone()).collect::<Vec<_>>()
         };
         let (running, roles) = (ids(false), &self.state().roles);

@@ -183,7 +183,7 @@ impl Monitor {
             .shared
             .nodes()
             .iter()
-            .filter(|node| node.paused || is_dead(node))
+            .filter(|node| node.paused || node.is_dead())
         {
             failing.remove(&node.id);
         }
@@ -211,10 +211,6 @@ impl Monitor {
 fn leader_of(answers: &[NodeStatus]) -> Option<NodeId> {
     let terms = answers.iter().filter_map(NodeStatus::leader_term);
     terms.max().map(|term| term.leader)
-}
-
-fn is_dead(node: &DesiredState) -> bool {
-    !node.alive || node.crash.is_some() || node.cannot_start.is_some()
 }
 
 impl Shared {
@@ -253,14 +249,14 @@ impl Shared {
 
     async fn probe(&self, id: &NodeId) -> Option<NodeStatus> {
         let node = self.nodes().into_iter().find(|node| node.id == *id)?;
-        if node.paused || is_dead(&node) {
+        if node.paused || node.is_dead() {
             self.state().failing.remove(id);
         }
         if node.paused {
             return None;
         }
         let began = Instant::now();
-        let answer = if is_dead(&node) {
+        let answer = if node.is_dead() {
             None
         } else {
             self.ask(id).await

@@ -155,8 +155,7 @@ fn state_without_pause(host: &dyn NodeHost, id: &NodeId) -> NodeState {
     let nodes = host.desired_states();
 
     match nodes.iter().find(|node| node.id == *id) {
-        Some(node) if !node.alive => NodeState::Killed,
-        Some(node) if node.crash.is_some() || node.cannot_start.is_some() => NodeState::Down,
+        Some(node) if node.is_dead() => node.state(),
         _ => NodeState::Up,
     }
 }

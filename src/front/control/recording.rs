@@ -241,13 +241,13 @@ fn view(
 }
 
 fn node_entry(desired: DesiredState, failed_disk: Option<String>) -> NodeEntry {
-    let why = desired.crash.or(desired.cannot_start).or(failed_disk);
-    let state = match (desired.alive, desired.paused) {
-        (false, _) => NodeState::Killed,
-        (true, _) if why.is_some() => NodeState::Down,
-        (true, true) => NodeState::Paused,
-        (true, false) => NodeState::Up,
+    let state = if desired.alive && failed_disk.is_some() {
+        NodeState::Down
+    } else {
+        desired.state()
     };
+    let why = desired.crash.or(desired.cannot_start).or(failed_disk);
+
     NodeEntry {
         id: desired.id,
         url: desired.url,

@@ -80,7 +80,9 @@ fn table(columns: &[LogTail], leaders: &[&LogTail]) -> String {
 fn heading(log: &LogTail) -> String {
     let node = &log.node;
 
-    if log.is_dead {
+    if log.is_down {
+        format!("{node} (down)")
+    } else if log.is_dead {
         format!("{node} (killed)")
     } else if log.followers.is_empty() {
         node.to_string()

@@ -5,11 +5,13 @@
 use std::collections::VecDeque;
 
 use crate::base::event::event_text::Lang;
-use crate::base::types::{Index, NodeId, index_of};
+use crate::base::types::{Index, index_of};
 use crate::hosts::tasks::Cluster;
 use crate::hosts::tasks::slot::SlotState;
 use crate::hosts::tasks::view::ReadView;
+use crate::model::host::DesiredState;
 use crate::model::recording::message_text::command_text;
+use crate::model::wire::control::NodeState;
 use crate::model::wire::entries::{FollowerIndexes, LogEntry, LogTail, LogTails};
 use crate::replica::protocol::log::Log;
 use crate::replica::protocol::{DurableState, Entry};
@@ -73,14 +75,14 @@ impl Cluster {
                 SlotState::Killed(disk, _) => disk
                     .recover()
                     .ok()
-                    .map(|state| self.tail_on_disk(id, &state)),
+                    .map(|state| self.tail_on_disk(slot.desired_state(&id), &state)),
                 SlotState::Gone => None,
             });
         }
         LogTails { logs }
     }
 
-    fn tail_on_disk(&self, node: NodeId, state: &DurableState) -> LogTail {
+    fn tail_on_disk(&self, node: DesiredState, state: &DurableState) -> LogTail {
         let log = Log::recover(state);
         let last_index = log.last_index();
         let commit = if self.mode().waits_for_commit() {
@@ -90,8 +92,9 @@ impl Cluster {
         };
 
         LogTail {
-            node,
             is_dead: true,
+            is_down: node.state() == NodeState::Down,
+            node: node.id,
             last_index,
             entries: RecentEntries::of(&log).describe(commit),
             followers: Vec::new(),
@@ -111,6 +114,7 @@ fn tail_in_view(view: &ReadView) -> LogTail {
     LogTail {
         node: status.id.clone(),
         is_dead: false,
+        is_down: false,
         last_index: index_of(status.last.as_ref()),
         entries: view.recent_entries.describe(status.commit),
         followers: followers.collect(),

@@ -720,6 +720,7 @@ mod tests {
             (desired.alive, desired.crash.as_deref()),
             (true, Some("a bug"))
         );
+        assert!(cluster.read_log_tails().await.logs[0].is_down);
         assert!(connect(address).is_err());
         assert_eq!(revive(&cluster, &id).await, Some(true));
         assert_eq!(cluster.desired_states().remove(0).crash, None);

@@ -30,6 +30,8 @@ pub(crate) struct LogTail {
     pub(crate) node: NodeId,
     /// Whether the node is not running, so that this is the log on its disk.
     pub(crate) is_dead: bool,
+    /// Whether it is not running although it was not killed.
+    pub(crate) is_down: bool,
     /// The index of its last entry, even if a snapshot has replaced that entry.
     pub(crate) last_index: Index,
     /// Its last 20 entries, without those that a snapshot has replaced.
