@@ -20,15 +20,12 @@ use crate::cli::shared::report::INTERRUPTED;
 use crate::cli::shared::shutdown_signal::{DETACHED, ShutdownSignal};
 use crate::cli::shared::target::RunningCluster;
 use crate::cli::shared::up_args::Up;
-use crate::cli::shared::{CliError, GlobalArgs, out, target};
+use crate::cli::shared::{CliError, GlobalArgs, no_election, out, target};
 use crate::client::registry::{self, NewLog};
 use crate::external::launch::Launch;
 use crate::external::processes::EngineSpec;
-use crate::hosts::cluster::warnings::ELECTION_HINT;
 use crate::model::wire::control::{ClusterStatus, ErrorBody, NodeRow, NodeState};
 use crate::model::wire::programs::ProjectStart;
-use crate::model::wire::subject::StoreUnderTest;
-use crate::trials::harness::cluster_observation::ClusterObservation;
 use crate::trials::harness::temporary_cluster::{
     BOOT_TIMEOUT, is_ready, own_failover, poll_interval,
 };
@@ -248,7 +245,7 @@ impl<'a> Boot<'a> {
         if self.start.awaited == Awaited::Services || has_leader(&started) {
             return Ok(Some(started));
         }
-        self.check_election(started).map_err(Failure::Other)?;
+        self.check_election(started).await.map_err(Failure::Other)?;
         Ok(None)
     }
 
@@ -265,22 +262,23 @@ impl<'a> Boot<'a> {
     }
 
     /// Fails if the nodes have had enough time to elect a leader.
-    fn check_election(&mut self, started: Started) -> Result<(), CliError> {
+    async fn check_election(&mut self, started: Started) -> Result<(), CliError> {
         let Started {
             running,
             store,
             status,
-        } = started;
+        } = &started;
         let waited = self
             .answers_since
             .get_or_insert_with(Instant::now)
             .elapsed();
 
-        match own_failover(&store) {
+        match own_failover(store) {
             Some(failover) if waited > 2 * failover => {
-                Err(no_election_error(&running, &store, status))
+                let why = no_election::explain(&running.control, status, store).await;
+                Err(no_election_error(running, &why))
             }
-            None if waited > leader_timeout(&status) => Err(no_leader_error(&running, &status)),
+            None if waited > leader_timeout(status) => Err(no_leader_error(running, status)),
             _ => Ok(()),
         }
     }
@@ -370,7 +368,7 @@ fn leader_timeout(status: &ClusterStatus) -> Duration {
 fn no_leader_error(running: &RunningCluster, status: &ClusterStatus) -> CliError {
     let (purpose, end) = way_to_end(may_have_directory(running));
 
-    no_leader(running, status)
+    no_leader(running, &format!(": {}", status.warnings.join("; ")))
         .see_status()
         .suggest(purpose, CommandLine::new(end))
 }
@@ -379,32 +377,24 @@ fn may_have_directory(running: &RunningCluster) -> bool {
     registry::start_options(&running.state).is_none_or(|options| options.data_dir.is_some())
 }
 
-fn no_leader(running: &RunningCluster, status: &ClusterStatus) -> CliError {
+/// `why` continues the sentence.
+fn no_leader(running: &RunningCluster, why: &str) -> CliError {
     let (name, pid) = (&running.state.name, running.state.pid);
-    let why = status.warnings.join("; ");
     let message =
-        format!("cluster {name} runs in the background (pid {pid}), but has no leader: {why}");
+        format!("cluster {name} runs in the background (pid {pid}), but has no leader{why}");
     CliError::new(ErrorCode::NoLeader, message)
 }
 
-/// Says what each of a user's own programs believes, and names the usual cause.
-fn no_election_error(
-    running: &RunningCluster,
-    store: &StoreUnderTest,
-    mut status: ClusterStatus,
-) -> CliError {
-    status
-        .warnings
-        .retain(|warning| !warning.contains(ELECTION_HINT));
-    let beliefs = ClusterObservation::of(&status, store).describe();
-    status.warnings.insert(0, beliefs);
+/// The same for a user's own programs.
+fn no_election_error(running: &RunningCluster, why: &str) -> CliError {
     let command =
         |name| CommandLine::new(name).in_cluster(shell::unless_default(&running.state.name));
 
     let (purpose, end) = way_to_end(may_have_directory(running));
-    no_leader(running, &status).hint(format!(
-        "{ELECTION_HINT}; to see the output: {}; {purpose}: {}",
+    no_leader(running, why).hint(format!(
+        "to see all output: {}; to draw the messages: {}; {purpose}: {}",
         command("logs"),
+        command("save").operand("run.md"),
         command(end)
     ))
 }

@@ -12,6 +12,7 @@ pub(super) mod files;
 pub(super) mod kept_data;
 mod log_args;
 pub(super) mod mode_args;
+pub(super) mod no_election;
 mod node_numbers;
 pub(super) mod notices;
 mod other_version;

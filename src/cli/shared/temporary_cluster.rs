@@ -15,13 +15,12 @@ use crate::base::event::event_text::Lang;
 use crate::cli::shared::boot_errors::CONTROL_SERVER;
 use crate::cli::shared::notices::{self, notify};
 use crate::cli::shared::serving::{ControlPort, publish};
-use crate::cli::shared::{CliError, GlobalArgs};
+use crate::cli::shared::{CliError, GlobalArgs, no_election};
 use crate::client::registry::{self, StateFileLock};
 use crate::external::launch::{Launch, Nodes};
 use crate::external::processes::EngineSpec;
 use crate::hosts::cluster::boot::{self, random_seed};
 use crate::hosts::cluster::sockets::ReservedPort;
-use crate::hosts::cluster::warnings::ELECTION_HINT;
 use crate::hosts::cluster::{ClusterOptions, StartError};
 use crate::model::recording::Recorder;
 use crate::trials::harness::temporary_cluster::{
@@ -146,10 +145,16 @@ impl TemporaryCluster {
         if self.await_leader(limit).await {
             return Ok(self);
         }
+
+        let mut message = format!("the cluster elected no leader within {limit:?}");
+        if failover.is_some()
+            && let Ok(status) = self.control.status().await
+        {
+            message += &no_election::explain(&self.control, &status, &self.cluster.store()).await;
+        }
+
         self.stop().await;
-        let message = format!("the cluster elected no leader within {limit:?}");
-        let hint = failover.and(Some(ELECTION_HINT));
-        Err(StartError::new(ErrorCode::BootFailed, message, hint))
+        Err(StartError::new(ErrorCode::BootFailed, message, None))
     }
 
     /// Boots a cluster, and returns once its nodes answer. They may never elect a leader.

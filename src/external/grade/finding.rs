@@ -1,5 +1,6 @@
 //! Explains a check that did not pass, and lists the schedules of one that did.
 
+use std::collections::BTreeSet;
 use std::time::{Duration, UNIX_EPOCH};
 
 use serde::Serialize;
@@ -9,8 +10,10 @@ use crate::base::event::event_text::{Lang, say};
 use crate::base::text::cut;
 use crate::base::types::NodeId;
 use crate::client::control::ControlClient;
-use crate::external::grade::traffic;
-use crate::external::processes::{EngineSpec, NodeFailure};
+use crate::external::grade::{hint, traffic};
+use crate::external::processes::{EngineSpec, NodeFailure, is_worth_quoting};
+use crate::model::wire::program_errors::ProgramErrors;
+use crate::model::wire::store::OutputLine;
 use crate::trials::harness::recorded_run::RecordedRun;
 use crate::trials::scenario::Narration;
 use crate::trials::scenario::failure::{Concern, Failure};
@@ -28,6 +31,8 @@ const MAX_OUTPUT_PAGES: usize = 50;
 pub(crate) struct Finding {
     /// The line of the step in the check file.
     pub(crate) line: Option<usize>,
+    /// The failed requests between the nodes, and their lines of standard error.
+    pub(crate) errors: Vec<String>,
     pub(crate) done: Vec<String>,
     pub(crate) expected: Option<String>,
     pub(crate) seen: Option<String>,
@@ -43,7 +48,7 @@ pub(crate) struct Finding {
     pub(crate) notes: Vec<String>,
 }
 
-fn paragraph(text: &Narration, lang: Lang) -> String {
+pub(super) fn paragraph(text: &Narration, lang: Lang) -> String {
     let words: Vec<&str> = text.text(lang).split_whitespace().collect();
     words.join(" ")
 }
@@ -116,6 +121,7 @@ impl Finding {
     pub(crate) async fn of_failure(
         failure: &Failure,
         run: &RecordedRun,
+        errors: &ProgramErrors,
         control: &ControlClient,
         lang: Lang,
     ) -> Finding {
@@ -130,25 +136,26 @@ impl Finding {
             [] => vec![traffic::describe_no_http(has_talked, lang)],
             all => traffic::describe(all, period, &run.nodes, concern, lang),
         });
+
+        // The report of a crash has the last lines of standard error already.
+        let crash = crash(run, concern).map(|(node, why)| format!("{node}: {why}"));
+        let mut errors = errors.clone();
+        errors.stderr.retain(|_| crash.is_none());
+
+        let output = match crash {
+            Some(_) => Vec::new(),
+            None => last_lines(control, &run.nodes, &errors).await,
+        };
+
         Finding {
+            errors: crash.into_iter().chain(errors.describe(lang)).collect(),
             line: Some(failure.line).filter(|line| *line > 0),
             done: failure.done.iter().map(paragraph).collect(),
             expected: Some(failure.mismatch.expected.text(lang).to_owned()),
             messages: messages.unwrap_or_default(),
-            output: match crash(run, concern) {
-                Some((node, why)) => vec![format!("{node}: {why}")],
-                None => last_lines(control, &run.nodes).await,
-            },
+            output,
             seen: Some(seen),
-            hint: match concern {
-                Concern::Crash(_) if failure.mismatch.is_timeout => None,
-                Concern::Crash(_) => Some(say!(
-                    lang,
-                    "Correct the error in the last lines. A request to a peer can fail at any time, and must not end the program.",
-                    "Corrigez l'erreur des dernières lignes. Une requête à un pair peut échouer à tout moment, et ne doit pas arrêter le programme."
-                )),
-                _ => failure.hint.as_ref().map(paragraph),
-            },
+            hint: hint::of_failure(failure, &errors, has_talked, lang),
             ..Finding::default()
         }
     }
@@ -162,8 +169,9 @@ impl Finding {
     }
 
     /// Returns the parts with their labels, in reading order.
-    pub(crate) fn parts(&self, lang: Lang) -> [(String, &[String]); 7] {
+    pub(crate) fn parts(&self, lang: Lang) -> [(String, &[String]); 8] {
         [
+            (say!(lang, "errors:", "erreurs :"), &self.errors),
             (say!(lang, "done:", "fait :"), &self.done),
             (
                 say!(lang, "expected:", "attendu :"),
@@ -198,8 +206,12 @@ fn crash<'a>(run: &'a RecordedRun, concern: &Concern) -> Option<(&'a NodeId, &'a
     crashes.min_by_key(|(node, _)| *concern != Concern::Crash((*node).clone()))
 }
 
-/// An exception in a thread or in a handler ends no program, and shows only here.
-async fn last_lines(control: &ControlClient, nodes: &[NodeId]) -> Vec<String> {
+/// Returns the last lines of each node, without those of `errors` or of an earlier node.
+async fn last_lines(
+    control: &ControlClient,
+    nodes: &[NodeId],
+    errors: &ProgramErrors,
+) -> Vec<String> {
     let (mut lines, mut seq) = (Vec::new(), 0);
     for _ in 0..MAX_OUTPUT_PAGES {
         let page = control.output(seq).await.unwrap_or_default();
@@ -207,22 +219,20 @@ async fn last_lines(control: &ControlClient, nodes: &[NodeId]) -> Vec<String> {
         seq = last.seq;
         lines.extend(page);
     }
-    // The grader's own polling fills an access log.
-    lines.retain(|line| {
-        line.text.contains(char::is_alphanumeric) && !line.text.contains(" HTTP/1.")
-    });
-    let of_node = |node| {
-        let own = lines
-            .iter()
-            .rev()
-            .filter(|line| &line.node == node)
-            .take(OUTPUT_LINES);
-        let own: Vec<String> = own
-            .map(|line| format!("{node} | {}", cut(&line.text, MAX_LINE_CHARACTERS)))
-            .collect();
-        own.into_iter().rev()
-    };
-    nodes.iter().flat_map(of_node).collect()
+    lines.retain(|line| is_worth_quoting(&line.text));
+
+    let mut last = Vec::new();
+    for node in nodes {
+        let own = Vec::from_iter(lines.iter().filter(|line| &line.node == node));
+        last.extend_from_slice(&own[own.len().saturating_sub(OUTPUT_LINES)..]);
+    }
+
+    let mut seen = BTreeSet::new();
+    last.retain(|line| !errors.quotes(&line.text) && seen.insert(&line.text));
+
+    let quote =
+        |line: &OutputLine| format!("{} | {}", line.node, cut(&line.text, MAX_LINE_CHARACTERS));
+    last.into_iter().map(quote).collect()
 }
 
 #[cfg(test)]

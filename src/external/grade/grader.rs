@@ -22,6 +22,7 @@ use crate::external::processes::{EngineSpec, NodeFailure};
 use crate::hosts::cluster::StartError;
 use crate::hosts::cluster::warnings::Warning;
 use crate::model::recording::Recorder;
+use crate::model::wire::program_errors::ProgramErrors;
 use crate::model::wire::subject::StoreUnderTest;
 use crate::trials::chaos::openings::describe_doubt;
 use crate::trials::chaos::reach::describe_openings_in_cuts;
@@ -96,7 +97,7 @@ impl<'a> Grader<'a> {
                     Warning::NoStatus {
                         has_routes: false, ..
                     }
-                    | Warning::NoLeader,
+                    | Warning::NoLeader { .. },
                     _,
                 ) => {}
                 _ => general.push(text),
@@ -273,10 +274,14 @@ impl<'a> Grader<'a> {
             Err(why) => return Graded::unknown(check, why),
         };
 
+        let processes = cluster.host().process_control();
+        let errors = processes.map(|processes| processes.errors());
+        let errors = errors.unwrap_or_default();
+
         let mut graded = match &played.finding {
             record::Finding::Held(_) => passed(check, &played, stalled, lang).await,
             record::Finding::Violated(failure) => {
-                failed(check, failure, &played, control, stalled, lang).await
+                failed(check, failure, &played, &errors, control, stalled, lang).await
             }
             record::Finding::NotChecked { cause, why } => match cause {
                 Cause::Untested if played.lacks_candidates => {
@@ -289,6 +294,9 @@ impl<'a> Grader<'a> {
                 Cause::Unobserved | Cause::Unsupported => Graded::unknown(check, why.clone()),
             },
         };
+        if graded.verdict == Some(Verdict::Unknown) {
+            graded.finding.errors = errors.describe(lang);
+        }
         graded.finding.adapt_to(&self.setup.program);
         self.collect_warnings(cluster, &mut graded);
 
@@ -328,17 +336,25 @@ async fn failed<'a>(
     check: &'a Check,
     failure: &Failure,
     played: &PlayedCheck,
+    errors: &ProgramErrors,
     control: &ControlClient,
     stalled: f64,
     lang: Lang,
 ) -> Graded<'a> {
     let run = &played.played.run;
-    let mut finding = Finding::of_failure(failure, run, control, lang).await;
+    let mut finding = Finding::of_failure(failure, run, errors, control, lang).await;
     finding.assumed.clone_from(&played.premises);
 
     let is_heavy = !failure.is_final && overload::is_heavy(stalled).await;
+    let overload = match overload::assess(failure, run, stalled, is_heavy) {
+        // A handler that fails explains a timeout better than a load that we have not measured.
+        Overload::Possible if errors.has_failed_handler() => Overload::None,
+        overload => overload,
+    };
+
     Graded {
-        overload: overload::assess(failure, run, stalled, is_heavy),
+        overload,
+        has_failed_handler: errors.has_failed_handler(),
         is_final: failure.is_final,
         ..Graded::new(check, Verdict::Failed, finding)
     }
@@ -400,6 +416,15 @@ fn overloaded(mut run: Graded<'_>, lang: Lang) -> Graded<'_> {
     }
 
     run.verdict = Some(Verdict::Unknown);
+    if run.has_failed_handler {
+        run.finding.hint = Some(say!(
+            lang,
+            "First correct the error in the handler. The check has no verdict, because the machine was also overloaded.",
+            "Corrigez d'abord l'erreur dans le traitement de la requête. La vérification n'a pas de verdict, car la machine était en plus surchargée."
+        ));
+        return run;
+    }
+
     run.finding.hint = Some(say!(
         lang,
         "This run shows nothing, because the machine was too busy. Close other programs, and grade again.",

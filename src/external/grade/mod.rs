@@ -2,12 +2,13 @@
 
 pub(crate) mod finding;
 pub(crate) mod grader;
+mod hint;
 pub(crate) mod minimum;
 pub(crate) mod overload;
 mod retry;
 pub(crate) mod schedule;
 pub(crate) mod suite;
-mod traffic;
+pub(crate) mod traffic;
 
 use std::time::Duration;
 
@@ -125,6 +126,8 @@ pub(crate) struct Graded<'a> {
     pub(crate) is_missed: bool,
     /// It is unknown, because its failure may come from connections that opened during a cut.
     is_doubted: bool,
+    /// In the run that failed, a node also failed in a request of a peer.
+    has_failed_handler: bool,
 }
 
 /// What the page of a check shows.
@@ -154,6 +157,7 @@ impl<'a> Graded<'a> {
             is_final: false,
             is_missed: false,
             is_doubted: false,
+            has_failed_handler: false,
         }
     }
 

@@ -12,7 +12,6 @@ use crate::model::wire::store::HttpMessage;
 use crate::trials::scenario::failure::Concern;
 
 const MAX_PATHS: usize = 5;
-const MAX_PROBLEMS: usize = 4;
 const QUOTED_CHARACTERS: usize = 160;
 
 /// Describes nodes that have sent each other no HTTP request. `has_talked` tells whether anything else has passed.
@@ -62,12 +61,15 @@ pub(super) fn describe(
         "{count} entre les nœuds pendant les dernières {seconds:.2} s"
     )];
     lines.extend(by_path(&messages));
-    lines.extend(problems(&messages, lang));
+    lines.extend(dropped(&messages, lang));
     match concern {
         Concern::Key { node, key, absent } => {
             lines.extend(about_key(&messages, node, key, *absent, lang))
         }
-        Concern::Roles => lines.extend(silence(&messages, nodes, lang)),
+        Concern::Roles => {
+            lines.extend(silence(&messages, nodes, lang));
+            lines.extend(last_exchanges(&messages, lang));
+        }
         _ => {}
     }
     lines
@@ -113,45 +115,38 @@ fn by_path(messages: &[&HttpMessage]) -> impl Iterator<Item = String> {
     })
 }
 
-/// Describes error answers first, then missing ones, then what the faults dropped.
-fn problems(messages: &[&HttpMessage], lang: Lang) -> Vec<String> {
-    let mut failed = groups(messages, |message| {
-        let is_failed = !message.was_dropped && message.status.is_none_or(|status| status >= 400);
-        is_failed.then(|| (message.status, &message.to, route(message)))
-    });
-    // A single request without an answer may still be on its way.
-    failed.retain(|((status, ..), group)| status.is_some() || group.len() > 1);
-    failed.sort_by_key(|((status, ..), _)| status.is_none());
-    let described = failed
-        .iter()
-        .take(MAX_PROBLEMS)
-        .map(|((status, node, route), group)| {
-            let (count, response) = (group.len(), quote(&group[0].response));
-            match status {
-                Some(status) => say!(
-                    lang,
-                    "{node} answered {status} to {route} ×{count}: {response}",
-                    "{node} a répondu {status} à {route} ×{count} : {response}"
-                ),
-                None => say!(
-                    lang,
-                    "{node} did not answer {route} ×{count}",
-                    "{node} n'a pas répondu à {route} ×{count}"
-                ),
-            }
-        });
-    let dropped = messages
-        .iter()
-        .filter(|message| message.was_dropped)
-        .count();
-    let dropped = (dropped > 0).then(|| {
+fn dropped(messages: &[&HttpMessage], lang: Lang) -> Option<String> {
+    let dropped = messages.iter().filter(|message| message.was_dropped);
+    let count = dropped.count();
+
+    (count > 0).then(|| {
         say!(
             lang,
-            "the faults of the check dropped {dropped}",
-            "les pannes de la vérification en ont supprimé {dropped}"
+            "the faults of the check dropped {count}",
+            "les pannes de la vérification en ont supprimé {count}"
         )
+    })
+}
+
+/// Quotes the last successful exchange of each route. A field that the receiver spells differently shows only there.
+pub(crate) fn last_exchanges(messages: &[&HttpMessage], lang: Lang) -> Vec<String> {
+    let succeeded = groups(messages, |message| {
+        matches!(message.status, Some(200..300)).then(|| route(message))
     });
-    described.chain(dropped).collect()
+
+    let describe = |(route, group): &(String, Vec<&HttpMessage>)| {
+        let last = group.last().expect("a group has a message");
+        let request = format!("{route} {}", quote(&last.body));
+        let request = request.trim_end();
+        let response = quote(&last.response);
+
+        say!(
+            lang,
+            "the last {request} got {response}",
+            "le dernier {request} a reçu {response}"
+        )
+    };
+    succeeded.iter().take(MAX_PATHS).map(describe).collect()
 }
 
 fn silence(messages: &[&HttpMessage], nodes: &[NodeId], lang: Lang) -> Option<String> {

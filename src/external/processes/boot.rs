@@ -230,7 +230,7 @@ pub(super) async fn try_routes(environment: &Environment) -> Result<(), StartErr
     let notices = tried.map_err(|error| match error {
         TrialError::Routes(why) => StartError::failed(
             ErrorCode::RoutesFailed,
-            why,
+            why + &environment.program_errors().indented(),
             environment.spec.with_advice(ROUTES_HINT),
         ),
         TrialError::NoSteadyLeader => StartError::failed(

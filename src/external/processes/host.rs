@@ -34,6 +34,7 @@ use crate::model::faults::{DiskDamage, Fault, of_links};
 use crate::model::host::{Caller, DesiredState, HostError, Revived};
 use crate::model::wire::control::{ClusterInfo, KeptData, LostTotals};
 use crate::model::wire::lost::{LostWrites, UncheckedWrites};
+use crate::model::wire::program_errors::ProgramErrors;
 use crate::model::wire::programs::ProjectStart;
 use crate::model::wire::services::{Entrance, Replaced, Replacement, ServiceExit, ServiceRow};
 use crate::model::wire::store::{NO_CLIENT, OutputLine, StoreInfo};
@@ -533,6 +534,7 @@ impl NodeHost for ProcessHost {
             .bypasses
             .extend(escapes.into_iter().take(MAX_BYPASSES));
         store.opened_in_cuts = self.environment.proxy.opened_in_cuts();
+        store.unread_connections = self.environment.proxy.peer_traffic().streams;
         if let Some(programs) = &mut store.programs {
             let warnings = self.warnings().into_iter();
             programs.warnings = warnings.map(|it| it.describe(Lang::En)).collect();
@@ -596,6 +598,10 @@ impl ProcessControl for ProcessHost {
         self.environment.program_warnings(self.monitor.get())
     }
 
+    fn errors(&self) -> ProgramErrors {
+        self.environment.program_errors()
+    }
+
     fn check_bypasses(&self) -> BoxFuture<'_, Result<(), HostError>> {
         boxed(async move {
             let Some(bypass) = self.find_bypasses().await else {
@@ -636,6 +642,7 @@ impl ProcessControl for ProcessHost {
             }
             slot.set_desired(false, None);
             self.core.end_pause_of_killed(id);
+            processes.set_disturbed(true);
             // The fronts stay open, so that a leader can hand over to its peers.
             let ending = join_few(processes.running.iter().map(|it| it.stop(grace)));
             tokio::select! {

@@ -36,5 +36,6 @@ mod template;
 pub(crate) use failure::NodeFailure;
 pub(crate) use fallback::{Fallback, PrivateProject, boot};
 pub(crate) use layout::{stored_engine, stored_network};
+pub(crate) use own_program::is_worth_quoting;
 pub(crate) use services::Rereader;
 pub(crate) use spec::EngineSpec;

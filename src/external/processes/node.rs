@@ -426,6 +426,7 @@ impl NodeProcesses {
         output.capture(&self.id, &recipe.name, &mut process);
         self.running.push(process);
         self.register();
+        self.set_disturbed(false);
         Ok(input)
     }
 
@@ -558,12 +559,19 @@ impl NodeProcesses {
 
     pub(super) async fn set_paused(&mut self, is_paused: bool) {
         self.is_paused = is_paused;
+        self.set_disturbed(is_paused);
         if is_paused {
             join_few(self.running.iter().map(Process::pause)).await;
         } else {
             join_few(self.running.iter().map(Process::resume)).await;
         }
         self.note_escapes();
+    }
+
+    /// While we pause or end a node, the proxy does not blame it for a missing response.
+    pub(super) fn set_disturbed(&self, is_disturbed: bool) {
+        let failures = &self.environment.proxy.failures;
+        failures.set_disturbed(&self.id, is_disturbed);
     }
 
     fn note_escapes(&self) {
@@ -582,6 +590,7 @@ impl NodeProcesses {
     }
 
     async fn close_fronts(&self) {
+        self.set_disturbed(true);
         if let Some(private) = &self.environment.private {
             private.switch.close(self.position).await;
         }

@@ -4,9 +4,10 @@
 //! `sender` finds out which node opened it, and `link` or `http` carries its bytes or messages under the faults of that
 //! link. `requests` reads what clients send, for triggers and sweeps. `bypass` finds connections that avoid the fronts.
 //! In private networks, the `switch` opens the fronts, and each has one sender. `handshake` deals with a connection that
-//! opens during a cut.
+//! opens during a cut. `failures` counts the requests between nodes that their receiver has failed.
 
 mod bypass;
+mod failures;
 mod front;
 mod gate;
 mod handshake;
@@ -68,6 +69,7 @@ pub(crate) struct Proxy {
     /// One permit for each byte of HTTP messages.
     memory: Arc<Semaphore>,
     pub(crate) leaks: leaks::Leaks,
+    pub(crate) failures: failures::Failures,
     /// See [`PeerTraffic::answers`].
     answers: Mutex<BTreeMap<Option<u16>, u64>>,
     opened_in_cuts: AtomicU64,
@@ -88,6 +90,7 @@ impl Proxy {
             beside: OnceLock::new(),
             memory: Arc::new(Semaphore::new(MESSAGE_MEMORY_BYTES)),
             leaks: leaks::Leaks::default(),
+            failures: failures::Failures::default(),
             answers: Mutex::default(),
             opened_in_cuts: AtomicU64::new(0),
             closes_gracefully: AtomicBool::new(false),
@@ -173,6 +176,11 @@ impl Proxy {
     /// Whether the nodes have exchanged HTTP messages, and nothing else.
     fn carries_only_messages(&self) -> bool {
         self.net.streams() == 0 && !self.answers.lock().is_empty()
+    }
+
+    /// Whether any node has sent anything to a peer.
+    pub(crate) fn has_peer_traffic(&self) -> bool {
+        self.net.traffic().of_nodes > 0
     }
 
     pub(crate) fn peer_traffic(&self) -> PeerTraffic {

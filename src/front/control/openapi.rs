@@ -28,6 +28,7 @@ use crate::model::wire::faults::{
 use crate::model::wire::load::{LoadRequest, LoadState};
 use crate::model::wire::log::LogPage;
 use crate::model::wire::lost::{LostWrites, UncheckedWrites};
+use crate::model::wire::program_errors::ProgramErrors;
 use crate::model::wire::replay::{
     ActionHistory, BackRequest, ForwardRequest, SavedScript, WentBack, WentForward,
 };
@@ -990,6 +991,12 @@ fn engine_routes(api: &mut Document) {
         caller has its last line",
     )
     .ok::<Vec<OutputLine>>();
+    api.control(
+        "errors",
+        "GET /api/errors",
+        "The failed requests between your own nodes, and their last lines of standard error",
+    )
+    .ok::<ProgramErrors>();
     api.control(
         "httpMessages",
         "GET /api/messages/http",

@@ -1,4 +1,4 @@
-//! `/api/output`: what the processes of the nodes have printed.
+//! `/api/output` and `/api/errors`: what the processes of the nodes have printed.
 //!
 //! A command that follows the output asks for it again and again. The cluster may stop between two of its requests, so
 //! the server waits until each follower has the last line.
@@ -74,6 +74,13 @@ impl Followers {
 pub(super) struct OutputQuery {
     from: Option<u64>,
     follower: Option<u64>,
+}
+
+pub(super) async fn errors(State(shared): Shared) -> Response {
+    let processes = shared.host.process_control();
+    let errors = processes.map(|processes| processes.errors());
+
+    json(StatusCode::OK, &errors.unwrap_or_default())
 }
 
 pub(super) async fn lines(State(shared): Shared, Query(query): Query<OutputQuery>) -> Response {

@@ -34,6 +34,7 @@ pub(super) fn router(shared: Arc<ControlState>) -> Router {
         .route("/api/store", get(gateway::store))
         .route("/api/log", get(log::pages))
         .route("/api/output", get(output::lines))
+        .route("/api/errors", get(output::errors))
         .route("/api/nodes/{id}/status", get(gateway::status))
         .route("/api/nodes/{id}/key/", key.clone())
         .route("/api/nodes/{id}/key/{*key}", key)

@@ -109,7 +109,7 @@ pub(super) fn message<'a>(
 
     let outcome = match line {
         Some(line) => outcome_word(line.outcome, lang),
-        None => fate_word(message.fate, lang),
+        None => fate_word(message, lang),
     };
     let why = match line {
         Some(line) => line.why.clone(),
@@ -129,6 +129,7 @@ pub(super) fn message<'a>(
     Row {
         numbers: Vec::from_iter(message.arrow.number),
         topic: Some(&message.kind),
+        http: message.http(),
         kind: Label {
             text: names.kind(message),
             remarks: Vec::from_iter(outcome),
@@ -139,6 +140,7 @@ pub(super) fn message<'a>(
 
 fn arrow_kind(message: &Message, line: Option<&MessageLine>) -> Shape {
     let is_lost = matches!(message.fate, Fate::Lost | Fate::Unheard)
+        || (message.fate == Fate::Unanswered && message.http().is_some())
         || line.is_some_and(|line| line.outcome == MessageOutcome::Lost);
 
     if is_lost {
@@ -160,8 +162,15 @@ fn outcome_word(outcome: MessageOutcome, lang: Lang) -> Option<String> {
 }
 
 /// While time runs, the recording has only the fate.
-fn fate_word(fate: Fate, lang: Lang) -> Option<String> {
-    match fate {
+fn fate_word(message: &Message, lang: Lang) -> Option<String> {
+    let has_status = message.http().is_some_and(|http| http.status.is_some());
+
+    match message.fate {
+        Fate::Unanswered if has_status => Some(say!(
+            lang,
+            "too late: the caller no longer waits",
+            "trop tard : l'appelant n'attend plus"
+        )),
         Fate::Arrived | Fate::Waiting => None,
         Fate::Lost | Fate::Unheard => outcome_word(MessageOutcome::Lost, lang),
         Fate::Unanswered => Some(say!(lang, "no response", "pas de réponse")),

@@ -154,7 +154,10 @@ fn loop_row<'a>(rows: &[Row<'a>], positions: &[usize], loop_id: usize) -> Row<'a
     let mut row = rows[positions[0]].clone();
     let labels = || positions.iter().map(|at| &rows[*at].label);
 
-    if labels().any(|label| label.text != row.label.text) {
+    if let Some(caption) = row.http {
+        let captions = Vec::from_iter(positions.iter().filter_map(|at| rows[*at].http));
+        row.label.text = caption.text_shared_with(&captions);
+    } else if labels().any(|label| label.text != row.label.text) {
         row.label.text.clone_from(&row.kind.text);
     }
 

@@ -1,7 +1,7 @@
 //! Omits rows until a diagram has few enough arrows, and says where.
 //!
-//! Messages between nodes go first, then those in loops, then reads and failed writes, then successful writes, and
-//! anomalies last. Among equals, the oldest round goes first, but a write never goes before the read that misses it.
+//! The routine of other programs goes first, then messages between nodes, those in loops, reads and failed writes,
+//! successful writes, and anomalies last. Among equals, the oldest round goes first, but a write never goes before the read that misses it.
 //!
 //! So the omitted rows of each kind lie in one part of the diagram, and two notes can enclose it. If there is room,
 //! that part goes on to the next request or fault, so that the diagram shows no half of an election.
@@ -10,20 +10,23 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::base::event::event_text::{Lang, say};
 use crate::front::sequence::rounds::Round;
+use crate::front::sequence::routine;
 use crate::front::sequence::row::{Place, Row, Subject};
 
 /// Rows that are omitted together.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 struct Group {
     subject: Subject,
+    is_news: bool,
     is_in_loop: bool,
     round: Round,
 }
 
 impl Group {
-    fn of(row: &Row) -> Group {
+    fn of(row: &Row, routine: &BTreeSet<Round>) -> Group {
         Group {
             subject: row.subject,
+            is_news: !routine.contains(&row.round),
             is_in_loop: row.repeat.is_some() && row.subject != Subject::Anomaly,
             round: row.needed_by.unwrap_or(row.round),
         }
@@ -53,8 +56,11 @@ impl Traffic {
 }
 
 pub(super) fn apply<'a>(rows: &[Row<'a>], max_arrows: usize, lang: Lang) -> Vec<Row<'a>> {
-    let omitted = omitted_groups(rows, max_arrows);
-    let is_omitted = Vec::from_iter(rows.iter().map(|row| omitted.contains(&Group::of(row))));
+    let routine = routine::rounds(rows);
+    let groups = Vec::from_iter(rows.iter().map(|row| Group::of(row, &routine)));
+
+    let omitted = omitted_groups(rows, &groups, max_arrows);
+    let is_omitted = Vec::from_iter(groups.iter().map(|group| omitted.contains(group)));
 
     let mut notes = Vec::new();
     for traffic in [Traffic::OfNodes, Traffic::OfClients] {
@@ -73,10 +79,13 @@ pub(super) fn apply<'a>(rows: &[Row<'a>], max_arrows: usize, lang: Lang) -> Vec<
     shown
 }
 
-fn omitted_groups(rows: &[Row], max_arrows: usize) -> BTreeSet<Group> {
+/// `groups` has the group of each row.
+fn omitted_groups(rows: &[Row], groups: &[Group], max_arrows: usize) -> BTreeSet<Group> {
     let mut arrows_of_group: BTreeMap<Group, usize> = BTreeMap::new();
-    for row in rows.iter().filter(|row| row.subject < Subject::Milestone) {
-        *arrows_of_group.entry(Group::of(row)).or_default() += usize::from(row.is_arrow());
+    for (row, group) in rows.iter().zip(groups) {
+        if row.subject < Subject::Milestone {
+            *arrows_of_group.entry(*group).or_default() += usize::from(row.is_arrow());
+        }
     }
 
     let mut arrows: usize = arrows_of_group.values().sum();
@@ -88,7 +97,7 @@ fn omitted_groups(rows: &[Row], max_arrows: usize) -> BTreeSet<Group> {
         arrows -= of_group;
     }
 
-    if let Some(last) = omitted.last() {
+    if let Some(last) = omitted.last().filter(|last| last.is_news) {
         let rest = rest_of_episode(rows, *last, arrows_of_group);
         if arrows - rest.values().sum::<usize>() >= max_arrows / 2 {
             omitted.extend(rest.into_keys());

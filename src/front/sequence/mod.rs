@@ -7,8 +7,8 @@
 //! 2. `selection.rs` chooses the steps, and `order.rs` moves the OK of an asynchronous write before its replication.
 //! 3. `rows.rs` turns each step into a row, with `arrows.rs`, `notes.rs` and `departures.rs`. `rounds.rs` finds the rows
 //!    that belong together, and `anomalies.rs` the writes that matter most.
-//! 4. `folds.rs` folds repeats into loops, and `limit.rs` omits what is still too much. `--last` skips both. No option
-//!    and no limit omits a violation of a safety property.
+//! 4. `folds.rs` folds repeats into loops, and `limit.rs` omits what is still too much, beginning with the `routine.rs`
+//!    of other programs. `--last` skips both. No option and no limit omits a violation of a safety property.
 //! 5. `outline.rs` gives each row its lanes and its final text. `mermaid.rs` writes that outline as text, and the page
 //!    draws it (`front/page/panels/diagram_outline.js`).
 //!
@@ -25,6 +25,7 @@ mod notes;
 mod order;
 mod outline;
 mod rounds;
+mod routine;
 mod row;
 mod rows;
 mod run;
@@ -77,6 +78,9 @@ pub(crate) struct Diagram {
 impl Diagram {
     pub(crate) fn of(recording: &str, options: &DiagramOptions) -> Diagram {
         let mut run = Run::read(recording);
+        if options.key.is_some() {
+            run.keep_messages_with_keys();
+        }
         if let Some(lang) = options.lang {
             translation::translate(&mut run, lang);
         }

@@ -7,7 +7,7 @@ use crate::base::event::{Event, Loss};
 use crate::base::text::clean;
 use crate::base::types::Election;
 use crate::front::sequence::row::{Folding, Place, Row, Sign, Subject};
-use crate::front::sequence::run::{Gap, NodeFact, Operation, RecordedEvent, Run};
+use crate::front::sequence::run::{Gap, NodeFact, Operation, RecordedEvent, Run, Unseen};
 use crate::model::recording::{CallKind, MissedWrite};
 use crate::model::wire::violation::SafetyViolation;
 
@@ -80,10 +80,18 @@ pub(super) fn event<'a>(recorded: &'a RecordedEvent, run: &Run) -> Row<'a> {
     };
 
     if recorded.is_milestone() {
-        return Row {
-            sign: sign_of(&recorded.event),
-            ..Row::new(place, text, Subject::Milestone)
-        };
+        let mut row = Row::new(place, text, Subject::Milestone);
+        row.sign = sign_of(&recorded.event);
+
+        // The system refuses these connections, so the proxy never reads a request.
+        if row.sign == Some(Sign::Crash) && run.has_http_messages() {
+            row.label.remarks.push(say!(
+                lang,
+                "requests to it are refused, and not drawn",
+                "les requêtes vers lui sont refusées, et non dessinées"
+            ));
+        }
+        return row;
     }
 
     let mut row = Row::new(place, text, Subject::Message);
@@ -138,6 +146,26 @@ pub(super) fn stale_read<'a>(read: &'a Operation, missed: &MissedWrite, lang: La
     Row {
         sign: Some(Sign::StaleRead),
         ..Row::new(Place::Note(read.port()), text, Subject::Anomaly)
+    }
+}
+
+pub(super) fn unseen(unseen: Unseen, lang: Lang) -> String {
+    match unseen {
+        Unseen::OtherProtocols => say!(
+            lang,
+            "messages between nodes are not drawn unless they use HTTP/1",
+            "les messages entre nœuds ne sont dessinés que s'ils utilisent HTTP/1"
+        ),
+        Unseen::All => say!(
+            lang,
+            "messages between nodes are not drawn: cluster does not read them",
+            "les messages entre nœuds ne sont pas dessinés : cluster ne les lit pas"
+        ),
+        Unseen::OfKey => say!(
+            lang,
+            "messages between nodes are not drawn: cluster cannot tell which concern this key",
+            "les messages entre nœuds ne sont pas dessinés : cluster ignore lesquels concernent cette clé"
+        ),
     }
 }
 

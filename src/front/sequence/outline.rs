@@ -7,6 +7,7 @@ use serde::Serialize;
 
 use crate::base::event::event_text::say;
 use crate::base::text::{clean, cut, join};
+use crate::front::sequence::notes;
 use crate::front::sequence::row::{Participant, Place, Row, Shape, Sign};
 use crate::front::sequence::run::Run;
 use crate::model::recording::missing_rules_warning;
@@ -64,6 +65,9 @@ impl Outline {
 
         if let Some(warning) = missing_rules_warning(run.missing_rules, run.lang) {
             outlined.push(heading(&warning, Some(Sign::Harm), &lanes));
+        }
+        if let Some(unseen) = run.unseen {
+            outlined.push(heading(&notes::unseen(unseen, run.lang), None, &lanes));
         }
         if omitted > 0 {
             let text = say!(

@@ -4,6 +4,7 @@ use serde::Serialize;
 
 use crate::front::sequence::rounds::Round;
 use crate::model::recording::Timestamp;
+use crate::model::recording::http_caption::HttpCaption;
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Participant<'a> {
@@ -122,6 +123,8 @@ pub(super) struct Row<'a> {
     pub(super) label: Label,
     /// The label without terms and indexes. Rows with the same place and kind are repeats.
     pub(super) kind: Label,
+    /// Only the arrow of a message between a user's own nodes has it.
+    pub(super) http: Option<&'a HttpCaption>,
 
     /// `at` is its position in the recording.
     pub(super) moment: Option<Timestamp>,
@@ -150,6 +153,7 @@ impl<'a> Row<'a> {
             numbers: Vec::new(),
             kind: label.clone(),
             label,
+            http: None,
             moment: None,
             topic: None,
             sign: None,

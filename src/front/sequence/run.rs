@@ -14,7 +14,9 @@ use crate::base::event::fact::Fact;
 use crate::base::rules::MissingRules;
 use crate::base::types::{Election, EntryId, Index, NodeId, Replication, Term};
 use crate::model::faults::Fault;
+use crate::model::recording::caption::Caption;
 use crate::model::recording::fields::MessageArrow;
+use crate::model::recording::http_caption::HttpCaption;
 use crate::model::recording::{
     CallKind, Header, LateResponse, MissedWrite, RecordedViolation, StepLine, Timestamp,
 };
@@ -26,6 +28,7 @@ use crate::replica::protocol::MessageKind;
 pub(super) struct Run {
     pub(super) lang: Lang,
     is_other_store: bool,
+    pub(super) unseen: Option<Unseen>,
     /// `None` for another store.
     pub(super) election: Option<Election>,
     pub(super) is_asynchronous: bool,
@@ -43,6 +46,38 @@ pub(super) struct Run {
     gaps: Vec<(u64, Gap)>,
     /// When a delayed response has reached its client, by the beginning of its operation. `None` if it is lost.
     late_responses: BTreeMap<u64, Option<u64>>,
+}
+
+/// Which messages between the nodes a diagram cannot draw.
+#[derive(Clone, Copy)]
+pub(super) enum Unseen {
+    /// The proxy has passed some or all of them as bytes.
+    OtherProtocols,
+    /// We see none, as between the nodes of an attached cluster.
+    All,
+    /// Nothing tells which HTTP messages concern the chosen key.
+    OfKey,
+}
+
+impl Unseen {
+    fn of(header: &Header) -> Option<Unseen> {
+        let store = &header.store;
+        let subject = store.subject();
+        if subject.is_in_process()
+            || subject.faults_only_connections()
+            || header.cluster.nodes.len() < 2
+        {
+            return None;
+        }
+
+        if store.carries_http() {
+            store
+                .has_unread_connections()
+                .then_some(Unseen::OtherProtocols)
+        } else {
+            Some(Unseen::All)
+        }
+    }
 }
 
 /// A fault as the recording has it at one time.
@@ -123,6 +158,7 @@ pub(super) struct Exchange<'a> {
     caller: &'a str,
     responder: &'a str,
     response: Option<MessageKind>,
+    path: Option<&'a str>,
 }
 
 impl Message {
@@ -152,7 +188,28 @@ impl Message {
             caller,
             responder,
             response,
+            path: self.http().map(|caption| caption.path.as_str()),
         }
+    }
+
+    /// Returns `None` for a message of our own nodes.
+    pub(super) fn http(&self) -> Option<&HttpCaption> {
+        match &self.arrow.name {
+            Some(Caption::Http(caption)) => Some(caption),
+            _ => None,
+        }
+    }
+
+    fn add_caption(&mut self) {
+        if let Some(caption) = self.http() {
+            self.arrow.caption = caption.text();
+            return;
+        }
+
+        let kind = serde_json::json!(self.exact_kind);
+        let kind = || kind.as_str().unwrap_or_default().to_owned();
+        self.arrow.caption = self.label.take().unwrap_or_else(kind);
+        self.arrow.is_idle = self.kind == "heartbeats";
     }
 
     /// Whether a linearizable read may wait for such a message.
@@ -347,6 +404,7 @@ impl Run {
 
         let mode = &header.cluster.mode;
         Run {
+            unseen: Unseen::of(&header),
             election: header.store.is_built_in().then_some(mode.election),
             is_asynchronous: mode.replication == Replication::Async,
             missing_rules: header.without,
@@ -455,17 +513,25 @@ impl Run {
                 .retain(|recorded| !matches!(recorded.event, Event::Following { .. }));
         }
 
-        // We cannot tell which messages of other programs are idle.
-        self.messages.retain(|message| message.exact_kind.is_some());
-        for message in self
-            .messages
-            .iter_mut()
-            .filter(|message| message.arrow.caption.is_empty())
-        {
-            let kind = serde_json::json!(message.exact_kind);
-            let kind = || kind.as_str().unwrap_or_default().to_owned();
-            message.arrow.caption = message.label.take().unwrap_or_else(kind);
-            message.arrow.is_idle = message.kind == "heartbeats";
+        self.messages
+            .retain(|message| message.exact_kind.is_some() || message.http().is_some());
+        for message in &mut self.messages {
+            if message.arrow.caption.is_empty() {
+                message.add_caption();
+            }
+        }
+    }
+
+    /// The messages of a run are either all HTTP, or all from our own nodes.
+    pub(super) fn has_http_messages(&self) -> bool {
+        let first = self.messages.first();
+        first.is_some_and(|message| message.http().is_some())
+    }
+
+    pub(super) fn keep_messages_with_keys(&mut self) {
+        if self.has_http_messages() {
+            self.messages.clear();
+            self.unseen = Some(Unseen::OfKey);
         }
     }
 

@@ -139,3 +139,29 @@ fn recording_of_an_earlier_version_has_its_requests_and_leaders() {
     );
     assert!(text.contains(" leads term "), "{text}");
 }
+
+/// A request of node-1 to node-2 and its response.
+fn http_exchange(at: u64, path: &str) -> [Json; 2] {
+    let name = json!({"is": "http", "path": path, "status": null, "fields": []});
+
+    [(at, "node-1", "node-2"), (at + 2, "node-2", "node-1")].map(|(sent, from, to)| {
+        let message = json!({
+            "from": from, "to": to, "sent": sent, "arrives": sent + 1, "fate": "arrived", "kind": "others",
+            "name": name, "isResponse": from == "node-2",
+        });
+        json!({"t": sent, "message": message})
+    })
+}
+
+#[test]
+fn routine_of_other_programs_is_omitted_before_their_election() {
+    let mut records = Vec::from(http_exchange(0, "/vote"));
+    for at in (1..=20).map(|round| 100 * round) {
+        records.extend(http_exchange(at, "/beat"));
+        records.push(operation("put", [at + 10, at + 11], 200, json!({})));
+    }
+    let Diagram { text, outline } = diagram(&records, &DiagramOptions::default());
+
+    assert_eq!(outline.arrows(), 60);
+    assert_eq!(text.matches("/vote").count(), 2, "{text}");
+}

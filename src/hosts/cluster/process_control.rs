@@ -6,6 +6,7 @@ use crate::base::task::BoxFuture;
 use crate::base::types::NodeId;
 use crate::hosts::cluster::warnings::Warning;
 use crate::model::host::{Caller, HostError};
+use crate::model::wire::program_errors::ProgramErrors;
 use crate::model::wire::services::{Entrance, Replaced, Replacement, ServiceExit, ServiceRow};
 use crate::model::wire::store::OutputLine;
 
@@ -16,6 +17,9 @@ pub(crate) trait ProcessControl: Sync {
 
     /// Returns what is wrong with a user's own programs.
     fn warnings(&self) -> Vec<Warning>;
+
+    /// Returns the failed requests between the nodes, and their last lines of standard error.
+    fn errors(&self) -> ProgramErrors;
 
     /// Fails if a connection between two nodes has bypassed the proxy.
     fn check_bypasses(&self) -> BoxFuture<'_, Result<(), HostError>>;

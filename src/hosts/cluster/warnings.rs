@@ -7,8 +7,6 @@ use crate::base::types::NodeId;
 use crate::model::wire::services::SavedFile;
 use crate::stores::ProbeFailure;
 
-pub(crate) const ELECTION_HINT: &str = "`cluster grade` says what the election lacks; a possible cause: the addresses in PEERS are opaque, so \
-    read the ids from PEER_IDS (in the same order), or from the status of each peer";
 const OWN_ADDRESS_DIFFERS: &str = "in the shared network, its own address differs from the one that its peers get; if the \
     nodes send or compare their addresses, let them use ids, or see ADVERTISE_ADDR in: cluster manual compose";
 
@@ -38,7 +36,10 @@ pub(crate) enum Warning {
         node: NodeId,
         output: String,
     },
-    NoLeader,
+    NoLeader {
+        /// No node has sent anything to a peer, or printed an error.
+        are_nodes_silent: bool,
+    },
     /// The user and a service have changed the same file.
     Conflict {
         service: String,
@@ -69,7 +70,7 @@ impl Warning {
             Warning::UnknownHost(_) => (3, None),
             Warning::NoStatus { node, .. } => (4, Some(node.clone())),
             Warning::Flood { node, .. } => (5, Some(node.clone())),
-            Warning::NoLeader => (6, None),
+            Warning::NoLeader { .. } => (6, None),
             Warning::Conflict { .. } => (9, None),
             Warning::ServiceFails { service, .. } => (7, Some(service.clone())),
             Warning::OwnAddressDiffers => (8, None),
@@ -152,7 +153,24 @@ impl Warning {
             Warning::OtherRoutes { node, answer } => format!(
                 "{node} fails at GET /status: {answer}; faults, logs and the page work, but roles, put, get and verdicts need `cluster up` with --routes FILE; for a file to fill in, type: cluster init routes"
             ),
-            Warning::NoLeader => format!("no node has led yet; {ELECTION_HINT}"),
+            Warning::NoLeader {
+                are_nodes_silent: true,
+            } => format!(
+                "no node has led yet, or sent anything to a peer. {}",
+                describe_opaque_peers(Lang::En)
+            ),
+            Warning::NoLeader { .. } => {
+                "no node has led yet; `cluster grade` says what the election lacks".to_owned()
+            }
         }
     }
+}
+
+/// The mistake of the chapter's own programs. It fits only nodes that send nothing.
+pub(crate) fn describe_opaque_peers(lang: Lang) -> String {
+    say!(
+        lang,
+        "A possible cause: the addresses in PEERS are opaque, and hold no ids. Read the ids from PEER_IDS (in the same order), or from the status of each peer.",
+        "Une cause possible : les adresses de PEERS sont opaques, et ne contiennent pas d'identifiant. Lisez les identifiants dans PEER_IDS (dans le même ordre), ou dans le statut de chaque pair."
+    )
 }

@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 use crate::base::event::event_text::{Lang, say};
 use crate::base::text::join;
 use crate::base::types::{Index, Term, index_of};
+use crate::model::recording::http_caption::HttpCaption;
 use crate::model::recording::message_text::command_text;
 use crate::replica::protocol::message::AppendOutcome;
 use crate::replica::protocol::{Body, Entry, Message};
@@ -51,6 +52,9 @@ pub(crate) enum Caption {
     EmptyResponse,
     BareHeartbeat,
     BareConfirmation,
+
+    /// A message between a user's own nodes.
+    Http(HttpCaption),
 }
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -142,14 +146,18 @@ impl Caption {
                 )
             }
             Caption::CommitIndex { index } => format!("{kind} {index}"),
+            Caption::Http(caption) => caption.text(),
             _ => kind,
         }
     }
 
     /// Returns the part of the name that all messages of its kind share.
     pub(crate) fn kind(&self, lang: Lang) -> String {
-        let [english, french] = self.nouns();
+        if let Caption::Http(caption) = self {
+            return caption.kind();
+        }
 
+        let [english, french] = self.nouns();
         say!(lang, "{english}", "{french}")
     }
 
@@ -184,6 +192,7 @@ impl Caption {
             VoteRefusal(_) => ["refusal of a vote", "refus d'un vote"],
             TimeoutNow => ["timeout now", "timeout now"],
             VotingRestored => ["voting restored", "droit de vote rétabli"],
+            Http(_) => ["message", "message"],
         }
     }
 
@@ -202,7 +211,7 @@ impl Caption {
             Rejection | VoteRefusal(_) => ["the ", "le "],
             CommitIndex { .. } => ["the ", "l'"],
 
-            TimeoutNow | VotingRestored | BareHeartbeat | WholeMap => return None,
+            TimeoutNow | VotingRestored | BareHeartbeat | WholeMap | Http(_) => return None,
         };
 
         let name = self.text(lang);

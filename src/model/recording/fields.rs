@@ -45,6 +45,8 @@ impl TimedFact {
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub(crate) struct MessageArrow {
+    /// Empty for an HTTP message, whose caption is too long for the page's picture.
+    #[serde(skip_serializing_if = "String::is_empty")]
     pub(crate) caption: String,
     /// The same as a type, from which a diagram makes the caption in another language.
     #[serde(skip_serializing_if = "Option::is_none")]

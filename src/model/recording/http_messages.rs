@@ -10,6 +10,9 @@ use crate::base::secrets;
 use crate::base::text::cut;
 use crate::base::types::{NodeId, Time};
 use crate::model::faults::MessageClass;
+use crate::model::recording::caption::Caption;
+use crate::model::recording::fields::MessageArrow;
+use crate::model::recording::http_caption::HttpCaption;
 use crate::model::recording::messages::{AnyMessage, message_text};
 use crate::model::recording::node_view::micros;
 use crate::model::recording::{MessageView, Recorder, Topic};
@@ -40,6 +43,10 @@ impl BodyExcerpt {
         let room = MAX_BODY_BYTES - self.beginning.len();
         self.beginning.extend(&bytes[..bytes.len().min(room)]);
         self.length += bytes.len();
+    }
+
+    pub(crate) fn masked(&self) -> String {
+        masked(&self.to_string())
     }
 }
 
@@ -78,6 +85,14 @@ impl HttpExchange {
             method: cut(method, MAX_LABEL_CHARS),
             target: cut(target, MAX_TARGET_CHARS),
         })
+    }
+
+    /// Returns the method and the path, without the query.
+    pub(crate) fn route(&self) -> String {
+        let target = masked(&self.target);
+        let path = target.split_once('?').map_or(&*target, |(path, _)| path);
+
+        format!("{} {path}", self.method)
     }
 }
 
@@ -167,7 +182,21 @@ impl HttpRecord {
             fate: self.fate,
             label: self.label(),
             fields: None,
-            arrow: None,
+            arrow: Some(MessageArrow {
+                name: Some(Caption::Http(self.caption())),
+                is_response: self.is_response(),
+                ..MessageArrow::default()
+            }),
+        }
+    }
+
+    fn caption(&self) -> HttpCaption {
+        let target = masked(&self.exchange.target);
+        let body = self.body.masked();
+
+        match self.part {
+            HttpPart::Request | HttpPart::Duplicate => HttpCaption::of_request(&target, &body),
+            HttpPart::Response(status) => HttpCaption::of_response(&target, status, &body),
         }
     }
 }
@@ -225,13 +254,13 @@ impl Recorder {
             to,
             method: request.exchange.method.clone(),
             path: masked(&request.exchange.target),
-            body: masked(&request.body.to_string()),
+            body: request.body.masked(),
             status: response.and_then(|response| match response.part {
                 HttpPart::Response(status) => status,
                 _ => None,
             }),
             response: response
-                .map(|response| masked(&response.body.to_string()))
+                .map(|response| response.body.masked())
                 .unwrap_or_default(),
             was_dropped: request.fate == DeliveryStatus::Dropped,
         }

@@ -39,7 +39,7 @@
 //!
 //! A view has the first 12 keys of its node, and the values of the 32 keys that were used last. Under load, a view can
 //! be 20 ms old. For engines and a user's own nodes, the page cannot replay a write, and the replay of an election
-//! shows only its cause and its winner. A sequence diagram of such a store shows only requests, faults and leaders.
+//! shows only its cause and its winner.
 
 pub(crate) mod caption;
 mod cluster_view;
@@ -48,6 +48,7 @@ mod events;
 mod excerpt;
 pub(crate) mod fields;
 mod french;
+pub(crate) mod http_caption;
 pub(crate) mod http_messages;
 mod inbox;
 mod layer;

@@ -16,6 +16,7 @@ pub(crate) mod omission;
 pub(crate) mod outcome;
 pub(crate) mod pace;
 pub(crate) mod peer;
+pub(crate) mod program_errors;
 pub(crate) mod programs;
 pub(crate) mod replay;
 pub(crate) mod roles;

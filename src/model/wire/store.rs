@@ -45,6 +45,9 @@ pub struct StoreInfo {
     /// HTTP messages do not count.
     #[serde(default)]
     pub(crate) opened_in_cuts: u64,
+    /// How many connections between the nodes have carried something else than HTTP/1 messages.
+    #[serde(default)]
+    pub(crate) unread_connections: u64,
     /// Facts about your own programs; null if the nodes are not your own programs.
     pub(crate) programs: Option<super::programs::Programs>,
     /// The nodes of each site, if every site has a leader of its own. Empty for a store with one leader.

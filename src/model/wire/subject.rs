@@ -107,6 +107,10 @@ impl StoreUnderTest {
             .is_some_and(|info| info.capabilities.links == LinkControl::Messages)
     }
 
+    pub(crate) fn has_unread_connections(&self) -> bool {
+        self.info().is_some_and(|info| info.unread_connections > 0)
+    }
+
     pub(crate) fn duplicates_are_requests(&self) -> bool {
         self.info().is_some_and(StoreInfo::duplicates_are_requests)
     }

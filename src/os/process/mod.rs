@@ -39,7 +39,7 @@ use crate::os::platform::is_portable;
 use crate::os::signal_names;
 
 pub(crate) use guardian::Guardian;
-pub(crate) use output::OutputLog;
+pub(crate) use output::{ErrorLine, OutputLog};
 pub(crate) use running::{RunningProcess, is_suspended};
 pub(crate) use shared_memory::left_behind;
 pub(crate) use supervised::Process;

@@ -48,7 +48,15 @@ struct Line {
     seq: u64,
     start: u64,
     time: SystemTime,
+    is_stderr: bool,
     text: Box<str>,
+}
+
+/// A line of standard error.
+pub(crate) struct ErrorLine {
+    pub(crate) node: NodeId,
+    pub(crate) time: SystemTime,
+    pub(crate) text: String,
 }
 
 /// One start of one process.
@@ -58,6 +66,7 @@ struct Source {
     node: NodeId,
     name: String,
     start: u64,
+    is_stderr: bool,
 }
 
 impl OutputLog {
@@ -79,16 +88,18 @@ impl OutputLog {
         output.starts += 1;
         output.has_flooded = false;
         output.readers = TaskTracker::new();
-        let source = Source {
+        let mut source = Source {
             log: self.clone(),
             node: node.clone(),
             name: name.to_owned(),
             start: output.starts,
+            is_stderr: false,
         };
         if let Some(pipe) = process.stdout.take() {
             crate::base::task::spawn(output.readers.track_future(source.clone().read(pipe)));
         }
         if let Some(pipe) = process.stderr.take() {
+            source.is_stderr = true;
             crate::base::task::spawn(output.readers.track_future(source.read(pipe)));
         }
         output.readers.close();
@@ -101,6 +112,7 @@ impl OutputLog {
             node: node.clone(),
             name: String::new(),
             start: 0,
+            is_stderr: false,
         };
         source.store(line_text(text.as_bytes()));
     }
@@ -134,6 +146,20 @@ impl OutputLog {
         let readers = self.0.lock().process(node, name).readers.clone();
         let _ = tokio::time::timeout(DRAIN_TIMEOUT, readers.wait()).await;
         self.latest(node, name, count)
+    }
+
+    /// Returns what the processes of `node` have printed on standard error, each process with its oldest line first.
+    pub(crate) fn error_lines(&self, node: &NodeId) -> Vec<ErrorLine> {
+        let stored = self.0.lock();
+        let processes = stored.nodes.get(node).into_iter().flatten();
+        let lines = processes.flat_map(|(_, output)| &output.lines);
+
+        let errors = lines.filter(|line| line.is_stderr).map(|line| ErrorLine {
+            node: node.clone(),
+            time: line.time,
+            text: line.text.to_string(),
+        });
+        errors.collect()
     }
 
     /// Returns the first node with a process that has flooded its output.
@@ -251,6 +277,7 @@ impl Source {
             seq: stored.last_seq,
             start: self.start,
             time: SystemTime::now(),
+            is_stderr: self.is_stderr,
             text,
         };
         let output = stored.process(&self.node, &self.name);

@@ -43,8 +43,19 @@ pub(crate) struct Mismatch {
     /// The node that gave no value for the key of a condition.
     pub(super) unread: Option<NodeId>,
     /// A cause that the roles show, and that the hint of the step would miss.
-    pub(crate) cause: Option<Narration>,
+    pub(crate) cause: Option<RoleCause>,
     pub(super) basis: Basis,
+}
+
+/// A common mistake in a student's election that the terms show.
+#[derive(Debug, Clone)]
+pub(crate) enum RoleCause {
+    /// No node has left term 0.
+    NoElection,
+    FollowerAhead {
+        follower: NodeId,
+        leader: NodeId,
+    },
 }
 
 /// The reads and writes whose responses a mismatch rests on.
@@ -183,55 +194,34 @@ impl Mismatch {
     }
 }
 
-/// Returns advice if the terms show one of two common mistakes of a student's election.
-fn cause_in_terms(observed: &ClusterObservation) -> Option<Narration> {
+fn cause_in_terms(observed: &ClusterObservation) -> Option<RoleCause> {
     if observed.lacks_terms {
         return None;
     }
 
     match observed.leader() {
         Some(leader) => follower_is_ahead(observed, leader),
-        None => no_election_began(observed),
+        None => no_election_began(observed).then_some(RoleCause::NoElection),
     }
 }
 
-fn no_election_began(observed: &ClusterObservation) -> Option<Narration> {
+fn no_election_began(observed: &ClusterObservation) -> bool {
     let is_idle = |node: &NodeObservation| {
         node.state == Liveness::Up && node.term == 0 && node.leader.is_none()
     };
-    if !observed.nodes.iter().all(is_idle) {
-        return None;
-    }
 
-    Some(Narration::new(|lang| {
-        say!(
-            lang,
-            "All nodes are still in term 0. First let a node begin an election \
-            when it has heard no leader for a while.",
-            "Tous les nœuds sont encore au terme 0. Faites d'abord lancer une élection \
-            par un nœud qui n'entend plus de leader."
-        )
-    }))
+    observed.nodes.iter().all(is_idle)
 }
 
-fn follower_is_ahead(observed: &ClusterObservation, leader: &NodeObservation) -> Option<Narration> {
+fn follower_is_ahead(observed: &ClusterObservation, leader: &NodeObservation) -> Option<RoleCause> {
     let is_ahead = |node: &&NodeObservation| {
         node.leader.as_ref() == Some(&leader.id) && node.term > leader.term
     };
-    let follower = &observed.up().find(is_ahead)?.id;
-    let leader = &leader.id;
 
-    Some(Narration::new(|lang| {
-        say!(
-            lang,
-            "{follower} has a higher term than its leader {leader}, and probably ignores \
-            its heartbeats. Raise the term only to become leader, or let a leader that \
-            learns of a higher term take it over.",
-            "{follower} a un terme plus élevé que son leader {leader}, et ignore sans doute \
-            ses heartbeats. N'augmentez le terme que pour devenir leader, ou faites adopter \
-            au leader tout terme plus élevé qu'il apprend."
-        )
-    }))
+    Some(RoleCause::FollowerAhead {
+        follower: observed.up().find(is_ahead)?.id.clone(),
+        leader: leader.id.clone(),
+    })
 }
 
 fn describe_role(node: &NodeObservation, observed: &ClusterObservation, lang: Lang) -> String {

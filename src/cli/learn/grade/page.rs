@@ -12,7 +12,16 @@ pub(super) fn draw(args: &Grade, ending: &Ending, graded: &Graded, reason: &str)
 
     let violation = played.outcome.record.violation();
     let broken = violation.filter(|_| finding.line.is_none());
-    let [done, expected, seen, assumed, messages, output, hint] = finding.parts(lang);
+    let [
+        errors,
+        done,
+        expected,
+        seen,
+        assumed,
+        messages,
+        output,
+        hint,
+    ] = finding.parts(lang);
     let paragraphs = [done, expected, seen, assumed, hint]
         .into_iter()
         .filter(|(_, texts)| !texts.is_empty());
@@ -28,7 +37,7 @@ pub(super) fn draw(args: &Grade, ending: &Ending, graded: &Graded, reason: &str)
         broken,
         lost: broken.map_or(&[], |_| &played.outcome.losses.lost),
         run: &played.played.run,
-        measured: [messages, output]
+        measured: [errors, messages, output]
             .iter()
             .filter(|(_, lines)| !lines.is_empty())
             .map(|(label, lines)| format!("{label}\n{}\n", lines.join("\n")))

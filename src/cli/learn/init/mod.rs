@@ -43,17 +43,21 @@ enum Language {
     /// node.mjs, for Node.js 26 or later
     #[value(alias = "js")]
     Javascript,
+    /// No file: how to go on with the chapter's own src/node.ts
+    #[value(alias = "ts")]
+    Typescript,
     /// routes.toml, which describes the HTTP API of an existing store
     Routes,
 }
 
 pub(crate) fn run(args: &Init, global: &GlobalArgs) -> Result<(), CliError> {
+    let directory = args.directory.clone().unwrap_or_default();
     let (interpreter, name, source) = match args.language {
         Language::Python => ("python3", "node.py", include_str!("node.py")),
         Language::Javascript => ("node", "node.mjs", include_str!("node.mjs")),
         Language::Routes => ("", "routes.toml", routes::CHAPTER),
+        Language::Typescript => return explain_typescript(&directory, global),
     };
-    let directory = args.directory.clone().unwrap_or_default();
     let file = directory.join(name);
     let written = fs::create_dir_all(&directory)
         .map_err(|error| cannot_create(&directory, &error))
@@ -78,10 +82,34 @@ pub(crate) fn run(args: &Init, global: &GlobalArgs) -> Result<(), CliError> {
         return out::print_json(&json!({ "file": file.to_string_lossy(), "exec": exec }));
     }
     out::print(&format!(
-        "wrote {}; complete the five numbered steps in its comments\n  see what is missing: {}\n  run three nodes:     {}",
+        "wrote {}; complete the numbered TODOs in its comments\n  see what is missing: {}\n  run three nodes:     {}",
         file.display(),
         CommandLine::new("grade").option("exec", &exec),
         CommandLine::for_cluster(global, "up").option("exec", &exec),
+    ))
+}
+
+/// The chapter has a whole program in TypeScript, and Node.js runs it without a build.
+fn explain_typescript(directory: &Path, global: &GlobalArgs) -> Result<(), CliError> {
+    let file = directory.join("src/node.ts");
+    let exec = format!("node --no-warnings {}", quote_path(&file));
+    if global.json {
+        return out::print_json(&json!({ "file": null, "exec": exec }));
+    }
+
+    let grade = || CommandLine::new("grade").option("exec", &exec);
+    out::print(&format!(
+        "wrote nothing: go on with the chapter's own {}, which Node.js 26 runs without a build
+  as printed, it elects no leader; for the fix, see \"The chapter's own programs\" in: cluster manual start
+  see what is missing: {}
+  test exercise 3:     {}
+    random timeouts: check split-vote
+    votes:           checks no-minority-leader and one-leader-per-term
+    pre-vote:        check no-disruption
+  or begin with a template: cluster init javascript",
+        file.display(),
+        grade(),
+        grade().option("level", "votes"),
     ))
 }
 

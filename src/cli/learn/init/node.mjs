@@ -1,7 +1,10 @@
 // One node of a replicated key-value store. It serves the API; you write the parts marked TODO.
 //
-//     cluster grade --exec 'node node.mjs'    says what to do next
-//     cluster up --exec 'node node.mjs'       runs three nodes, and `cluster open` draws their messages
+// TODO 1 to 5 build the chapter's store. TODO 6 to 8 are its exercise 3: a better election. Each names its checks.
+//
+//     cluster grade --exec 'node node.mjs'                  tests TODO 1 to 5, and says what to do next
+//     cluster grade --exec 'node node.mjs' --level votes    tests all eight
+//     cluster up --exec 'node node.mjs'                     runs three nodes; `cluster save run.md` draws their messages
 
 import { createServer } from "node:http";
 import { unescape as decode } from "node:querystring";
@@ -10,7 +13,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 
 const NODE_ID = process.env.NODE_ID ?? "node-1";
 const PORT = Number(process.env.PORT ?? 4001);
-/** The addresses of the other nodes. An address does not contain the id: ask the peer for its /status. */
+/** The addresses of the other nodes. The variable PEER_IDS has their ids, in the same order. */
 const PEERS = process.env.PEERS?.match(/[^,]+/g) ?? [];
 
 // In milliseconds.
@@ -28,6 +31,8 @@ const node = {
   term: 0,
   /** @type {string | null} */
   leaderId: null,
+  /** In the present term. @type {string | null} */
+  votedFor: null,
   heardAt: performance.now(),
   /** @type {Map<string, unknown>} */
   data: new Map(),
@@ -35,10 +40,14 @@ const node = {
 
 /** Runs after each HEARTBEAT_INTERVAL. */
 async function tick() {
-  // TODO 1 (election): if no leader has spoken for ELECTION_TIMEOUT, decide whether this node leads a new term.
-  //   await callPeers("/status") tells you which nodes are alive.
-  // TODO 2 (election): as the leader, send your id and term with callPeers("/internal/heartbeat", {...}).
-  // TODO 4 (replication): as the leader, send Object.fromEntries(node.data) to "/internal/replicate".
+  // TODO 1 (check election): if no leader has spoken for ELECTION_TIMEOUT, decide whether this node leads a new
+  //   term. await callPeers("/status") tells you which nodes are alive.
+  // TODO 2 (check election): as the leader, send your id and term with callPeers("/internal/heartbeat", {...}).
+  // TODO 4 (check replication): as the leader, send Object.fromEntries(node.data) to "/internal/replicate".
+  // TODO 6 (check split-vote): choose a new random timeout for each election, from ELECTION_TIMEOUT to twice that.
+  // TODO 7a (check no-minority-leader): replace the rule of TODO 1. Ask "/internal/vote" for votes in a new term,
+  //   and lead only with those of a majority. The term may have changed by the time the answers arrive.
+  // TODO 8a (check no-disruption): first ask "/internal/pre-vote" whether you would win. Keep your term if not.
 }
 
 /**
@@ -46,7 +55,7 @@ async function tick() {
  * @returns {Answer}
  */
 function onHeartbeat(_message) {
-  // TODO 3 (election): follow the sender unless its term is old, and note the time in heardAt.
+  // TODO 3 (checks election, failover): follow the sender unless its term is old, and note the time in heardAt.
   return [200, { success: true }];
 }
 
@@ -55,14 +64,35 @@ function onHeartbeat(_message) {
  * @returns {Answer}
  */
 function onReplicate(_message) {
-  // TODO 5 (replication): take the leader's data. Think of deleted keys, and of messages from a former leader.
+  // TODO 5 (checks replication, delete, rejoin): take the leader's data. Think of deleted keys, and of messages
+  //   from a former leader.
   return [200, { success: true }];
 }
 
-/** Add your own messages here, such as a request for a vote. */
+/**
+ * @param {Json} _message
+ * @returns {Answer}
+ */
+function onVote(_message) {
+  // TODO 7b (check one-leader-per-term): grant at most one vote in each term, and remember it in votedFor.
+  //   A higher term in any request or answer makes a node a follower.
+  return [200, { term: node.term, granted: false }];
+}
+
+/**
+ * @param {Json} _message
+ * @returns {Answer}
+ */
+function onPreVote(_message) {
+  // TODO 8b (check no-disruption): say whether you would vote, and change nothing. Refuse while a leader is alive.
+  return [200, { term: node.term, granted: false }];
+}
+
 const handlers = new Map([
   ["/internal/heartbeat", onHeartbeat],
   ["/internal/replicate", onReplicate],
+  ["/internal/vote", onVote],
+  ["/internal/pre-vote", onPreVote],
 ]);
 
 /** @returns {Answer} */
@@ -144,11 +174,21 @@ async function callPeers(path, message) {
   return answers.filter((answer) => answer !== null);
 }
 
+/**
+ * Lets the caller and `cluster grade` learn of a mistake in a handler.
+ * @param {unknown} error
+ * @returns {Answer}
+ */
+function onError(error) {
+  console.error(error);
+  return [500, { error: String(error) }];
+}
+
 const server = createServer(async (request, response) => {
   const { method = "GET", url = "/" } = request;
   const body = await text(request).catch(() => null);
   if (body === null) return; // The caller has closed the connection.
-  const [code, answer] = await route(method, url.split("?")[0], body);
+  const [code, answer] = await route(method, url.split("?")[0], body).catch(onError);
   response.statusCode = code;
   response.setHeader("Content-Type", "application/json");
   for (const name of ["Origin", "Methods", "Headers"]) response.setHeader(`Access-Control-Allow-${name}`, "*");

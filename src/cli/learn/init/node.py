@@ -1,15 +1,20 @@
 """One node of a replicated key-value store. It serves the API; you write the parts marked TODO.
 
-    cluster grade --exec 'python3 node.py'    says what to do next
-    cluster up --exec 'python3 node.py'       runs three nodes, and `cluster open` draws their messages
+TODO 1 to 5 build the chapter's store. TODO 6 to 8 are its exercise 3: a better election. Each names its checks.
+
+    cluster grade --exec 'python3 node.py'                  tests TODO 1 to 5, and says what to do next
+    cluster grade --exec 'python3 node.py' --level votes    tests all eight
+    cluster up --exec 'python3 node.py'                     runs three nodes; `cluster save run.md` draws their messages
 """
 
 from __future__ import annotations
 
 import json
 import os
+import sys
 import threading
 import time
+import traceback
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from http.client import HTTPConnection, HTTPException
@@ -40,27 +45,42 @@ class Node:
     """
 
     def __init__(self) -> None:
-        self.lock = threading.Lock()
+        self.lock = threading.RLock()
         self.role = "follower"  # or "candidate", or "leader"
         self.term = 0
         self.leader_id: str | None = None
+        self.voted_for: str | None = None  # in the present term
         self.heard_at = time.monotonic()
         self.data: Json = {}
 
     def tick(self) -> None:
         """Runs after each HEARTBEAT_INTERVAL, without the lock. Use `with self.lock:` around the state."""
-        # TODO 1 (election): if no leader has spoken for ELECTION_TIMEOUT, decide whether this node leads a new term.
-        #   call_peers("/status") tells you which nodes are alive.
-        # TODO 2 (election): as the leader, send your id and term with call_peers("/internal/heartbeat", {...}).
-        # TODO 4 (replication): as the leader, send a copy of your data to "/internal/replicate".
+        # TODO 1 (check election): if no leader has spoken for ELECTION_TIMEOUT, decide whether this node leads a new
+        #   term. call_peers("/status") tells you which nodes are alive.
+        # TODO 2 (check election): as the leader, send your id and term with call_peers("/internal/heartbeat", {...}).
+        # TODO 4 (check replication): as the leader, send a copy of your data to "/internal/replicate".
+        # TODO 6 (check split-vote): choose a new random timeout for each election, from ELECTION_TIMEOUT to twice that.
+        # TODO 7a (check no-minority-leader): replace the rule of TODO 1. Ask "/internal/vote" for votes in a new term,
+        #   and lead only with those of a majority. The term may have changed by the time the answers arrive.
+        # TODO 8a (check no-disruption): first ask "/internal/pre-vote" whether you would win. Keep your term if not.
 
     def on_heartbeat(self, message: Json) -> Answer:
-        # TODO 3 (election): follow the sender unless its term is old, and note the time in heard_at.
+        # TODO 3 (checks election, failover): follow the sender unless its term is old, and note the time in heard_at.
         return 200, {"success": True}
 
     def on_replicate(self, message: Json) -> Answer:
-        # TODO 5 (replication): take the leader's data. Think of deleted keys, and of messages from a former leader.
+        # TODO 5 (checks replication, delete, rejoin): take the leader's data. Think of deleted keys, and of messages
+        #   from a former leader.
         return 200, {"success": True}
+
+    def on_vote(self, message: Json) -> Answer:
+        # TODO 7b (check one-leader-per-term): grant at most one vote in each term, and remember it in voted_for.
+        #   A higher term in any request or answer makes a node a follower.
+        return 200, {"term": self.term, "granted": False}
+
+    def on_pre_vote(self, message: Json) -> Answer:
+        # TODO 8b (check no-disruption): say whether you would vote, and change nothing. Refuse while a leader is alive.
+        return 200, {"term": self.term, "granted": False}
 
     def status(self) -> Answer:
         view = {"nodeId": NODE_ID, "role": self.role, "term": self.term, "leaderId": self.leader_id}
@@ -80,8 +100,12 @@ class Node:
         return 200, {"key": key, "value": self.data[key], "nodeRole": self.role}
 
     def route(self, method: str, path: str, body: bytes) -> Answer:
-        # Add your own messages here, such as a request for a vote.
-        handlers = {"/internal/heartbeat": self.on_heartbeat, "/internal/replicate": self.on_replicate}
+        handlers = {
+            "/internal/heartbeat": self.on_heartbeat,
+            "/internal/replicate": self.on_replicate,
+            "/internal/vote": self.on_vote,
+            "/internal/pre-vote": self.on_pre_vote,
+        }
         try:
             value = json.loads(body) if method in ("PUT", "POST") else None
         except ValueError:
@@ -119,9 +143,14 @@ def call_peers(path: str, message: Json | None = None) -> list[Json]:
 class Handler(BaseHTTPRequestHandler):
     def respond(self) -> None:
         body = self.rfile.read(int(self.headers.get("Content-Length", 0)))
-        with node.lock:
-            status, answer = node.route(self.command, urlsplit(self.path).path, body)
-            content = json.dumps(answer).encode()
+        try:
+            with node.lock:
+                status, answer = node.route(self.command, urlsplit(self.path).path, body)
+                content = json.dumps(answer).encode()
+        except Exception as error:  # noqa: BLE001 (the caller and `cluster grade` should learn of any mistake)
+            print(traceback.format_exc(), end="", file=sys.stderr)
+            status, content = 500, json.dumps({"error": repr(error)}).encode()
+
         self.send_response_only(status)
         self.send_header("Content-Type", "application/json")
         self.send_header("Content-Length", str(len(content)))

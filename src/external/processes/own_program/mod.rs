@@ -4,6 +4,7 @@
 
 mod addresses;
 mod copying;
+mod errors;
 mod further_ports;
 mod start;
 mod warnings;
@@ -23,6 +24,7 @@ use crate::model::faults::target::Target;
 use crate::model::wire::data::Consistency;
 use crate::model::wire::programs::{Networking, Programs, ProjectStart};
 
+pub(crate) use errors::is_worth_quoting;
 pub(super) use further_ports::{further_port, is_further_port};
 pub(super) use start::{ask_for_status, with_own_directory};
 

@@ -67,7 +67,8 @@ impl Environment {
         if monitor
             .is_some_and(|it| it.has_found_no_leader_for(2 * self.spec.recipe.timers.failover))
         {
-            warnings.push(Warning::NoLeader);
+            let are_nodes_silent = self.are_nodes_silent();
+            warnings.push(Warning::NoLeader { are_nodes_silent });
         }
         warnings
     }

@@ -15,16 +15,22 @@ use crate::base::debug_log::OrLog;
 use crate::base::task;
 use crate::base::types::NodeId;
 use crate::external::proxy::Proxy;
+use crate::external::proxy::failures::OpenRequest;
 use crate::external::proxy::front::Route;
 use crate::external::proxy::sender::Sender;
 use crate::hosts::cluster::holds::Held;
 use crate::model::faults::{Cargo, Delivery, MessageClass, Topic};
-use crate::model::recording::http_messages::{HttpExchange, HttpPart, HttpRecord};
+use crate::model::recording::http_messages::{BodyExcerpt, HttpExchange, HttpPart, HttpRecord};
 use crate::model::wire::messages::DeliveryStatus;
+use crate::model::wire::program_errors::RequestFailure;
 use crate::model::wire::triggers::{ClientRequest, Moment};
 
 /// How long a node may take to answer a duplicate, or a sender that has closed its side.
 const ABANDONED_TIMEOUT: Duration = Duration::from_secs(5);
+/// A sender that closes its side sooner has not timed out. It wants no response, or still reads.
+const MIN_SENDER_TIMEOUT: Duration = Duration::from_millis(200);
+/// After this time, a response counts as missing even if its sender still waits.
+const MAX_RESPONSE_TIME: Duration = Duration::from_secs(5);
 /// The longest rest of a delay after the link has healed.
 const MAX_DELAY_AFTER_HEAL: Duration = Duration::from_secs(10);
 /// After this time, a chunked response counts as a stream.
@@ -87,6 +93,7 @@ pub(super) struct Exchange {
     is_between_nodes: bool,
     summary: Arc<HttpExchange>,
     began: Instant,
+    _open: Option<OpenRequest>,
 }
 
 impl Exchange {
@@ -101,9 +108,12 @@ impl Exchange {
             _ => route.proxy.net.clients(),
         };
         let class = MessageClass::of_path(head.path());
+        let is_between_nodes = route.proxy.is_between_nodes(sender, &route.node);
+
         Arc::new(Exchange {
             summary: HttpExchange::new([from, &route.node], &head.method, &head.target, class),
-            is_between_nodes: route.proxy.is_between_nodes(sender, &route.node),
+            is_between_nodes,
+            _open: is_between_nodes.then(|| route.proxy.failures.open_request(from)),
             began: Instant::now(),
             route,
             front,
@@ -137,7 +147,10 @@ impl Exchange {
         }
         let response = tokio::select! {
             response = self.call(HttpPart::Request, request, inner) => response,
-            () = async { outer.closed().await; sleep(ABANDONED_TIMEOUT).await } => Response::RESET,
+            () = self.until_abandoned(outer) => {
+                self.record_missing_response();
+                Response::RESET
+            }
         };
         if let Some(held) = held.filter(|_| response.frame.is_some()) {
             held.arrive(true);
@@ -172,8 +185,10 @@ impl Exchange {
                     } else {
                         DeliveryStatus::Unreachable
                     };
+                } else if self.is_between_nodes && self.has_timed_out(outer) {
+                    fate = DeliveryStatus::Unanswered;
                 }
-                self.record(part, frame, sent, fate);
+                self.record(part, &frame.body, sent, fate);
             }
             None if !self.is_exempt() && self.route.proxy.net.is_cut(from, to) => {
                 return Err(Lost(Way::Response));
@@ -181,6 +196,63 @@ impl Exchange {
             None => {}
         }
         Ok(response)
+    }
+
+    /// Returns some time after the sender has closed its side. Counts the request as failed if the node is too slow.
+    async fn until_abandoned(&self, outer: &mut Reader<TcpStream>) {
+        sleep(MIN_SENDER_TIMEOUT).await;
+
+        // Once the sender gives up, it answers the receiver's own request, so this cannot wait.
+        let failure = if self.route.proxy.failures.waits_for_peer(&self.summary.to) {
+            RequestFailure::Blocked
+        } else {
+            RequestFailure::Silent
+        };
+
+        let _ = timeout(MAX_RESPONSE_TIME, outer.closed()).await;
+        if self.is_judged() {
+            self.count_failure(failure, BodyExcerpt::default());
+        }
+
+        outer.closed().await;
+        sleep(ABANDONED_TIMEOUT).await;
+    }
+
+    fn has_timed_out(&self, outer: &mut Reader<TcpStream>) -> bool {
+        self.began.elapsed() >= MIN_SENDER_TIMEOUT && outer.closed().now_or_never().is_some()
+    }
+
+    /// Whether a missing response says something about the program.
+    fn is_judged(&self) -> bool {
+        let failures = &self.route.proxy.failures;
+
+        self.is_between_nodes && failures.is_undisturbed(&self.summary, self.began)
+    }
+
+    fn count_failure(&self, failure: RequestFailure, response: BodyExcerpt) {
+        let failures = &self.route.proxy.failures;
+
+        failures.add(&self.summary, self.began, failure, response);
+    }
+
+    /// Counts a request that has reached its node as failed, if `response` shows that.
+    fn examine(&self, response: &Response) {
+        match (&response.frame, response.status) {
+            (Some(frame), Some(status @ 400..)) => {
+                self.count_failure(RequestFailure::Status(status), frame.body.clone());
+            }
+            (None, _) if self.is_judged() => {
+                self.count_failure(RequestFailure::Closed, BodyExcerpt::default());
+                self.record_missing_response();
+            }
+            _ => {}
+        }
+    }
+
+    fn record_missing_response(&self) {
+        let (part, fate) = (HttpPart::Response(None), DeliveryStatus::Unanswered);
+
+        self.record(part, &BodyExcerpt::default(), Instant::now(), fate);
     }
 
     /// Waits until the link can no longer lose such a message.
@@ -245,7 +317,7 @@ impl Exchange {
             Ok(held),
         ) = (transmission.delivery, caught)
         else {
-            self.record(part, frame, sent, DeliveryStatus::Dropped);
+            self.record(part, &frame.body, sent, DeliveryStatus::Dropped);
             return Err(Lost(way));
         };
         let duplicate = duplicate_after.and_then(|delay| {
@@ -308,13 +380,13 @@ impl Exchange {
     /// Opens a connection for this request alone: a server with one thread serves no other while one is open.
     async fn call(&self, part: HttpPart, request: Arc<Frame>, open: Option<TcpStream>) -> Response {
         let Ok(mut inner) = self.route.reuse_or_connect(open).await else {
-            self.record(part, &request, self.began, DeliveryStatus::Unreachable);
+            self.record(part, &request.body, self.began, DeliveryStatus::Unreachable);
             return Response::RESET;
         };
         inner
             .set_nodelay(true)
             .or_log("turn off the delay of a socket");
-        self.record(part, &request, self.began, DeliveryStatus::Delivered);
+        self.record(part, &request.body, self.began, DeliveryStatus::Delivered);
         let (source, mut sink) = inner.split();
         let mut reader = Reader::new(source, &self.route.proxy.memory);
         // A node may answer and close without reading the body.
@@ -340,14 +412,19 @@ impl Exchange {
             Err(Stop::Broken) => Ending::Reset,
             Err(Stop::Opaque) => Ending::Bytes(inner),
         };
-        Response {
+        let response = Response {
             frame: Some(frame).filter(|frame| !frame.bytes.is_empty()),
             status,
             ending,
+        };
+
+        if self.is_between_nodes && part == HttpPart::Request {
+            self.examine(&response);
         }
+        response
     }
 
-    fn record(&self, part: HttpPart, frame: &Frame, sent: Instant, fate: DeliveryStatus) {
+    fn record(&self, part: HttpPart, body: &BodyExcerpt, sent: Instant, fate: DeliveryStatus) {
         if let Some(recorder) = self
             .route
             .proxy
@@ -358,7 +435,7 @@ impl Exchange {
             recorder.add_http(HttpRecord {
                 exchange: self.summary.clone(),
                 part,
-                body: frame.body.clone(),
+                body: body.clone(),
                 sent: recorder.time(sent),
                 arrives: recorder.now(),
                 fate,

@@ -168,19 +168,14 @@ fn may_come_from_delays(error: &StepError, leader: RememberedLeader) -> bool {
     !error.is_final && (!is_wrong_answer || leader == RememberedLeader::Changed)
 }
 
-/// Returns the cause that the roles show, followed by the hint of the step in `line`, or else that of the check.
+/// Returns the hint of the step in `line`, or else that of the check.
 fn hint(scenario: &Scenario, line: usize, mismatch: &Mismatch) -> Option<Narration> {
     // The hints of a file are about the protocol, and would mislead after a crash.
     if matches!(mismatch.concern, Concern::Crash(_)) {
         return None;
     }
 
-    let mut hints = Vec::from_iter(mismatch.cause.clone());
-    hints.extend(scenario.hint(line));
-    if hints.is_empty() {
-        return None;
-    }
-    Some(Narration::join(&hints, " "))
+    scenario.hint(line)
 }
 
 #[cfg(test)]

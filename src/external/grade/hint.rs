@@ -1,0 +1,80 @@
+//! Chooses the advice for a failure. What the run has shown comes first, and the usual cause from the check file last.
+
+use crate::base::event::event_text::{Lang, say};
+use crate::external::grade::finding::paragraph;
+use crate::hosts::cluster::warnings::describe_opaque_peers;
+use crate::model::wire::program_errors::ProgramErrors;
+use crate::trials::scenario::failure::{Concern, Failure, RoleCause};
+
+/// `has_talked` tells whether any node has sent anything to a peer.
+pub(super) fn of_failure(
+    failure: &Failure,
+    errors: &ProgramErrors,
+    has_talked: bool,
+    lang: Lang,
+) -> Option<String> {
+    let mismatch = &failure.mismatch;
+    let mut hints = Vec::from_iter(errors.advice(lang));
+
+    match (&mismatch.concern, &mismatch.cause) {
+        (Concern::Crash(_), _) if !mismatch.is_timeout => hints.push(after_crash(lang)),
+        (_, Some(RoleCause::NoElection)) if !errors.stderr.is_empty() => {
+            hints.push(after_printed_error(lang));
+        }
+        (_, Some(cause)) => hints.push(describe_cause(cause, has_talked, lang)),
+        (Concern::Roles, None) if !has_talked && errors.stderr.is_empty() => {
+            hints.push(format!(
+                "<chapter>{}</chapter>",
+                describe_opaque_peers(lang)
+            ));
+        }
+        _ => {}
+    }
+
+    hints.extend(failure.hint.as_ref().map(|hint| paragraph(hint, lang)));
+    (!hints.is_empty()).then(|| hints.join("\n"))
+}
+
+fn after_crash(lang: Lang) -> String {
+    say!(
+        lang,
+        "Correct the error in the last lines. A request to a peer can fail at any time, and must not end the program.",
+        "Corrigez l'erreur des dernières lignes. Une requête à un pair peut échouer à tout moment, et ne doit pas arrêter le programme."
+    )
+}
+
+fn after_printed_error(lang: Lang) -> String {
+    say!(
+        lang,
+        "All nodes are still in term 0. If standard error shows an exception, it may have ended the timer.",
+        "Tous les nœuds sont encore au terme 0. Si la sortie d'erreur montre une exception, elle a pu arrêter le timer."
+    )
+}
+
+fn describe_cause(cause: &RoleCause, has_talked: bool, lang: Lang) -> String {
+    match cause {
+        RoleCause::NoElection if has_talked => say!(
+            lang,
+            "The nodes exchange messages, but all are still in term 0. \
+            Compare the fields in the last messages with those that your code reads.",
+            "Les nœuds échangent des messages, mais tous sont encore au terme 0. \
+            Comparez les champs des derniers messages à ceux que lit votre code."
+        ),
+        RoleCause::NoElection => say!(
+            lang,
+            "All nodes are still in term 0. First let a node begin an election \
+            when it has heard no leader for a while.",
+            "Tous les nœuds sont encore au terme 0. Faites d'abord lancer une élection \
+            par un nœud qui n'entend plus de leader."
+        ),
+        RoleCause::FollowerAhead { follower, leader } => say!(
+            lang,
+            "{follower} has a higher term than its leader {leader}, and probably ignores \
+            its heartbeats. Raise the term only to become leader, or let a leader that \
+            learns of a higher term take it over.",
+            "{follower} a un terme plus élevé que son leader {leader}, et ignore sans doute \
+            ses heartbeats. N'augmentez le terme que pour devenir leader, ou faites adopter \
+            au leader tout terme plus élevé qu'il apprend."
+        ),
+    }
+}
