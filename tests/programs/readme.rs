@@ -289,7 +289,7 @@ impl Drop for Reader {
     }
 }
 
-const GUIDES: [&str; 3] = ["own-store", "database", "migrations"];
+const GUIDES: [&str; 4] = ["own-store", "database", "migrations", "student"];
 
 /// A reader of a guide has no checkout.
 fn follow_guide(topic: &str) {
@@ -306,6 +306,11 @@ fn follow_guide(topic: &str) {
 #[test]
 fn guide_for_migrations_finds_and_fixes_its_bugs() {
     follow_guide("migrations");
+}
+
+#[test]
+fn guide_for_an_own_node_finds_and_fixes_its_bug() {
+    follow_guide("student");
 }
 
 #[test]

@@ -14,7 +14,7 @@ fn init(home: &Home, arguments: &[&str]) -> Output {
 }
 
 /// Writes a node, replaces some of its text as a student would, and returns the command that runs it.
-fn edited_node(home: &Home, language: &str, edits: &[(&str, &str)]) -> String {
+pub(super) fn edited_node(home: &Home, language: &str, edits: &[(&str, &str)]) -> String {
     let directory = home.path().join("Zoé's course/a node");
     let directory = directory.to_str().expect("text");
     let output = init(home, &[language, directory, "--json"]);
@@ -36,6 +36,50 @@ fn init_says_what_to_type_next() {
     let next = "cluster grade --exec 'python3 node.py'";
     assert!(printed.contains(next), "{printed}");
     assert!(home.path().join("node.py").is_file());
+}
+
+#[test]
+fn each_todo_names_checks_that_exist() {
+    let home = Home::new();
+    let list = cluster_in(home.path(), &["grade", "--list", "--level", "votes"]).output();
+    let list = String::from_utf8(list.expect("the binary").stdout).expect("text");
+    let todo =
+        regex_lite::Regex::new(r"(?:#|//) TODO (\w+) \(checks? ([^)]+)\)").expect("a pattern");
+
+    for (language, file) in [("python", "node.py"), ("javascript", "node.mjs")] {
+        init(&home, &[language]);
+        let source = fs::read_to_string(home.path().join(file)).expect("the node");
+
+        let mut numbers = Vec::new();
+        for found in todo.captures_iter(&source) {
+            numbers.push(found[1].to_owned());
+            for check in found[2].split(", ") {
+                assert!(list.split_whitespace().any(|word| word == check), "{check}");
+            }
+        }
+        numbers.sort();
+        assert_eq!(numbers.join(" "), "1 2 3 4 5 6 7a 7b 8a 8b");
+    }
+}
+
+#[test]
+fn init_typescript_writes_nothing_and_names_a_command_that_runs_the_file() {
+    let home = Home::new();
+    let printed = init(&home, &["typescript", "my store", "--json"]).stdout;
+    let printed: Value = serde_json::from_slice(&printed).expect("JSON");
+    assert!(!home.path().join("my store").exists());
+
+    let source = home.path().join("my store/src");
+    fs::create_dir_all(&source).expect("a directory");
+    let program = "import http from 'http';\nconst port: number = http.METHODS.length;\nprocess.exit(port && 7);";
+    fs::write(source.join("node.ts"), program).expect("a file");
+
+    let mut shell = std::process::Command::new("sh");
+    shell.current_dir(home.path()).arg("-c");
+    let status = shell
+        .arg(printed["exec"].as_str().expect("a command"))
+        .status();
+    assert_eq!(status.expect("sh").code(), Some(7));
 }
 
 #[test]

@@ -5,6 +5,8 @@ mod build_files;
 mod builds;
 mod compose;
 mod container_files;
+mod diagrams;
+mod errors;
 mod evidence;
 mod exec;
 mod fallback;

@@ -1,8 +1,8 @@
 // One node of a replicated key-value store. It serves the API; you write the parts marked TODO.
 //
-// TODO 1 to 5 build the chapter's store. TODO 6 to 8 are its exercise 3: a better election. Each names its checks.
+// The first five build the chapter's store. The others are its exercise 3: a better election. Each names its checks.
 //
-//     cluster grade --exec 'node node.mjs'                  tests TODO 1 to 5, and says what to do next
+//     cluster grade --exec 'node node.mjs'                  tests the first five, and says what to do next
 //     cluster grade --exec 'node node.mjs' --level votes    tests all eight
 //     cluster up --exec 'node node.mjs'                     runs three nodes; `cluster save run.md` draws their messages
 
