@@ -36,6 +36,9 @@ pub(crate) struct Finding {
     pub(crate) done: Vec<String>,
     pub(crate) expected: Option<String>,
     pub(crate) seen: Option<String>,
+    /// The same in one line, if the first line of `seen` says too little.
+    #[serde(skip)]
+    pub(crate) summary: Option<String>,
     /// The responses on which a failure rests, each with what we took it for.
     pub(crate) assumed: Vec<String>,
     pub(crate) messages: Vec<String>,
@@ -113,6 +116,7 @@ impl Finding {
                 "Correct the error above. To try the program by hand: cluster up --exec COMMAND. For a node to start from: cluster init python",
                 "Corrigez l'erreur ci-dessus. Pour essayer le programme à la main : cluster up --exec COMMANDE. Pour un nœud de départ : cluster init python"
             )),
+            summary: Some(cause.summary_in(lang)),
             ..Finding::of_cause(cause.describe(lang))
         }
     }

@@ -11,7 +11,7 @@ use tokio::sync::{RwLock, Semaphore};
 use tokio_util::sync::CancellationToken;
 
 use crate::base::event::event_text::{Lang, say};
-use crate::base::text::clean;
+use crate::base::text::{clean, join};
 use crate::client::control::ControlClient;
 use crate::external::grade::finding::Finding;
 use crate::external::grade::overload::{self, Overload, measure_stalls};
@@ -291,10 +291,16 @@ impl<'a> Grader<'a> {
                     is_missed: true,
                     ..Graded::unknown(check, describe_missed(why, lang))
                 },
-                Cause::Unobserved | Cause::Unsupported => Graded::unknown(check, why.clone()),
+                Cause::Unobserved | Cause::Unsupported => match excused_failure(&played, cluster) {
+                    Some(failure) => {
+                        let run = failed(check, &failure, &played, &errors, control, stalled, lang);
+                        without_second_run(overloaded(run.await, lang))
+                    }
+                    None => Graded::unknown(check, why.clone()),
+                },
             },
         };
-        if graded.verdict == Some(Verdict::Unknown) {
+        if graded.verdict == Some(Verdict::Unknown) && graded.finding.errors.is_empty() {
             graded.finding.errors = errors.describe(lang);
         }
         graded.finding.adapt_to(&self.setup.program);
@@ -360,6 +366,28 @@ async fn failed<'a>(
     }
 }
 
+/// Returns the failure that the player has blamed on the machine. Its details may still show the student a mistake.
+fn excused_failure(played: &PlayedCheck, cluster: &TemporaryCluster) -> Option<Failure> {
+    // A bypass is the more important reason for an unknown result.
+    if !cluster.host().store().bypasses().is_empty() {
+        return None;
+    }
+
+    let failure = played.played.failure.as_ref()?;
+    Some(Failure {
+        mismatch: *failure.mismatch.excused.clone()?,
+        ..failure.clone()
+    })
+}
+
+/// The player has measured the overload during the whole step, so another run would only take as long again.
+fn without_second_run(run: Graded<'_>) -> Graded<'_> {
+    Graded {
+        overload: Overload::None,
+        ..run
+    }
+}
+
 fn without_candidates(check: &Check, lang: Lang) -> Graded<'_> {
     let why = say!(
         lang,
@@ -416,20 +444,24 @@ fn overloaded(mut run: Graded<'_>, lang: Lang) -> Graded<'_> {
     }
 
     run.verdict = Some(Verdict::Unknown);
-    if run.has_failed_handler {
-        run.finding.hint = Some(say!(
-            lang,
-            "First correct the error in the handler. The check has no verdict, because the machine was also overloaded.",
-            "Corrigez d'abord l'erreur dans le traitement de la requête. La vérification n'a pas de verdict, car la machine était en plus surchargée."
-        ));
-        return run;
-    }
+    let hint = run.finding.hint.take();
 
-    run.finding.hint = Some(say!(
-        lang,
-        "This run shows nothing, because the machine was too busy. Close other programs, and grade again.",
-        "Cet essai ne montre rien, car la machine était trop chargée. Fermez d'autres programmes, et relancez l'évaluation."
-    ));
+    let hints = if run.has_failed_handler {
+        let no_verdict = say!(
+            lang,
+            "The check has no verdict, because the machine was also overloaded.",
+            "La vérification n'a pas de verdict, car la machine était en plus surchargée."
+        );
+        [hint, Some(no_verdict)]
+    } else {
+        let no_verdict = say!(
+            lang,
+            "This run has no verdict, because the machine was too busy. Close other programs, and grade again with --jobs 1.",
+            "Cet essai n'a pas de verdict, car la machine était trop chargée. Fermez d'autres programmes, et relancez avec --jobs 1."
+        );
+        [Some(no_verdict), hint]
+    };
+    run.finding.hint = Some(join(hints.into_iter().flatten(), "\n"));
     run
 }
 

@@ -16,8 +16,14 @@ pub(super) fn of_failure(
     let mismatch = &failure.mismatch;
     let mut hints = Vec::from_iter(errors.advice(lang));
 
+    // Any further advice would be a guess, and most likely a wrong one.
+    if errors.has_failed_handler() {
+        return hints.pop();
+    }
+
     match (&mismatch.concern, &mismatch.cause) {
         (Concern::Crash(_), _) if !mismatch.is_timeout => hints.push(after_crash(lang)),
+        _ if !hints.is_empty() => {}
         (_, Some(RoleCause::NoElection)) if !errors.stderr.is_empty() => {
             hints.push(after_printed_error(lang));
         }
@@ -38,8 +44,8 @@ pub(super) fn of_failure(
 fn after_crash(lang: Lang) -> String {
     say!(
         lang,
-        "Correct the error in the last lines. A request to a peer can fail at any time, and must not end the program.",
-        "Corrigez l'erreur des dernières lignes. Une requête à un pair peut échouer à tout moment, et ne doit pas arrêter le programme."
+        "Correct the error above. Nothing may end the program, not even a request to a peer that fails.",
+        "Corrigez l'erreur ci-dessus. Rien ne doit arrêter le programme, pas même l'échec d'une requête à un pair."
     )
 }
 

@@ -142,8 +142,8 @@ pub(crate) fn last_exchanges(messages: &[&HttpMessage], lang: Lang) -> Vec<Strin
 
         say!(
             lang,
-            "the last {request} got {response}",
-            "le dernier {request} a reçu {response}"
+            "the last successful {request} got {response}",
+            "le dernier {request} réussi a reçu {response}"
         )
     };
     succeeded.iter().take(MAX_PATHS).map(describe).collect()
@@ -157,8 +157,8 @@ fn silence(messages: &[&HttpMessage], nodes: &[NodeId], lang: Lang) -> Option<St
     (!silent.is_empty()).then(|| {
         say!(
             lang,
-            "nothing came from {silent}",
-            "rien n'est venu de {silent}"
+            "no request came from {silent}",
+            "aucune requête n'est venue de {silent}"
         )
     })
 }

@@ -194,8 +194,12 @@ impl NodeFailure {
 
     /// Describes the failure with only the last line of the output.
     pub(super) fn summary(&self) -> String {
+        self.summary_in(Lang::En)
+    }
+
+    pub(crate) fn summary_in(&self, lang: Lang) -> String {
         let node = self.node.as_ref().map(|node| format!("{node}: "));
-        let cause = node.unwrap_or_default() + &self.cause.describe(Lang::En);
+        let cause = node.unwrap_or_default() + &self.cause.describe(lang);
         let last_line = self.output.iter().flatten().last();
         match (&*self.cause, last_line) {
             (Cause::Ended(_), Some(line)) => format!("{cause}: {}", line.trim()),

@@ -45,8 +45,10 @@ use crate::os::process::{
 };
 
 /// How much of the output of a process an error quotes: lines, and characters of each.
-const QUOTED: (usize, usize) = (5, 300);
-const QUOTED_AROUND_STACK: usize = 12;
+const QUOTED: (usize, usize) = (8, 300);
+const QUOTED_AROUND_STACK: usize = 14;
+/// A mistake is often in the caller of the function that fails.
+const QUOTED_FRAMES: usize = 3;
 const MAX_USAGE_LINES: usize = 200;
 
 /// What all nodes of a cluster share.
@@ -547,7 +549,11 @@ impl NodeProcesses {
         } else {
             QUOTED.0
         };
-        lines.dedup_by(|line, former| is_frame(line) && is_frame(former));
+        let mut depth = 0;
+        lines.retain(|line| {
+            depth = if is_frame(line) { depth + 1 } else { 0 };
+            depth <= QUOTED_FRAMES
+        });
         // A program that rejects an option names it first, and then prints its usage.
         let is_usage = lines
             .get(1)

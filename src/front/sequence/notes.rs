@@ -83,13 +83,8 @@ pub(super) fn event<'a>(recorded: &'a RecordedEvent, run: &Run) -> Row<'a> {
         let mut row = Row::new(place, text, Subject::Milestone);
         row.sign = sign_of(&recorded.event);
 
-        // The system refuses these connections, so the proxy never reads a request.
-        if row.sign == Some(Sign::Crash) && run.has_http_messages() {
-            row.label.remarks.push(say!(
-                lang,
-                "requests to it are refused, and not drawn",
-                "les requêtes vers lui sont refusées, et non dessinées"
-            ));
+        if run.has_http_messages() {
+            row.label.remarks.extend(limit_of_view(row.sign, lang));
         }
         return row;
     }
@@ -102,6 +97,24 @@ pub(super) fn event<'a>(recorded: &'a RecordedEvent, run: &Run) -> Row<'a> {
         row.folding = Folding::DataChange;
     }
     row
+}
+
+/// Says why the arrows around a note about a user's own node may seem to contradict it.
+fn limit_of_view(sign: Option<Sign>, lang: Lang) -> Option<String> {
+    match sign? {
+        // The system refuses these connections, so the proxy never reads a request.
+        Sign::Crash => Some(say!(
+            lang,
+            "requests to it are refused, and not drawn",
+            "les requêtes vers lui sont refusées, et non dessinées"
+        )),
+        Sign::Leadership => Some(say!(
+            lang,
+            "(noticed here, by polling)",
+            "(constaté ici, par sondage)"
+        )),
+        Sign::Start | Sign::Fault | Sign::StaleRead | Sign::Harm => None,
+    }
 }
 
 fn sign_of(event: &Event) -> Option<Sign> {

@@ -45,6 +45,8 @@ pub(crate) struct Mismatch {
     /// A cause that the roles show, and that the hint of the step would miss.
     pub(crate) cause: Option<RoleCause>,
     pub(super) basis: Basis,
+    /// What the nodes did, if this mismatch takes the blame off them because the machine was overloaded.
+    pub(crate) excused: Option<Box<Mismatch>>,
 }
 
 /// A common mistake in a student's election that the terms show.
@@ -110,6 +112,7 @@ impl Mismatch {
             unread: None,
             cause: None,
             basis: Basis::Nothing,
+            excused: None,
             expected,
             seen,
         }

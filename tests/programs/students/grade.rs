@@ -355,7 +355,7 @@ fn failure_names_error_answers_and_silent_nodes() {
         &[
             "POST /vote: node-1→node-2 ×1",
             "node-2 answered 501 to POST /vote",
-            "nothing came from node-2, node-3",
+            "no request came from node-2, node-3",
         ],
     );
 }

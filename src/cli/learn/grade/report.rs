@@ -406,6 +406,7 @@ fn describe_reason(graded: &Graded, lang: Lang) -> String {
         expected,
         seen,
         hint,
+        summary,
         ..
     } = &graded.finding;
     let seen = seen
@@ -413,13 +414,15 @@ fn describe_reason(graded: &Graded, lang: Lang) -> String {
         .flat_map(|seen| seen.lines())
         .next()
         .unwrap_or_default();
+    let seen = summary.as_deref().unwrap_or(seen);
+    let hint = hint.as_deref().and_then(|hint| hint.lines().next());
 
     if let Some(need) = graded.blocked_by {
         return say!(lang, "needs {need}", "dépend de {need}");
     }
     match (graded.verdict, expected, hint) {
         // The hint of an unknown check says why its failure does not count.
-        (Some(Verdict::Unknown), Some(_), Some(hint)) => hint.clone(),
+        (Some(Verdict::Unknown), Some(_), Some(hint)) => hint.to_owned(),
         (Some(Verdict::Unknown), _, Some(hint)) => format!("{seen}. {hint}"),
         (Some(Verdict::Failed), Some(expected), _) => say!(
             lang,

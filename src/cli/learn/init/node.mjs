@@ -45,8 +45,9 @@ async function tick() {
   // TODO 2 (check election): as the leader, send your id and term with callPeers("/internal/heartbeat", {...}).
   // TODO 4 (check replication): as the leader, send Object.fromEntries(node.data) to "/internal/replicate".
   // TODO 6 (check split-vote): choose a new random timeout for each election, from ELECTION_TIMEOUT to twice that.
-  // TODO 7a (check no-minority-leader): replace the rule of TODO 1. Ask "/internal/vote" for votes in a new term,
-  //   and lead only with those of a majority. The term may have changed by the time the answers arrive.
+  //   It starts again when this node begins an election, or grants a vote.
+  // TODO 7a (check no-minority-leader): replace the rule of TODO 1. Send a new term and your id to "/internal/vote",
+  //   and lead only with the votes of a majority. The term may have changed by the time the answers arrive.
   // TODO 8a (check no-disruption): first ask "/internal/pre-vote" whether you would win. Keep your term if not.
 }
 
@@ -56,7 +57,7 @@ async function tick() {
  */
 function onHeartbeat(_message) {
   // TODO 3 (checks election, failover): follow the sender unless its term is old, and note the time in heardAt.
-  return [200, { success: true }];
+  return [200, { success: true, term: node.term }];
 }
 
 /**

@@ -60,13 +60,14 @@ class Node:
         # TODO 2 (check election): as the leader, send your id and term with call_peers("/internal/heartbeat", {...}).
         # TODO 4 (check replication): as the leader, send a copy of your data to "/internal/replicate".
         # TODO 6 (check split-vote): choose a new random timeout for each election, from ELECTION_TIMEOUT to twice that.
-        # TODO 7a (check no-minority-leader): replace the rule of TODO 1. Ask "/internal/vote" for votes in a new term,
-        #   and lead only with those of a majority. The term may have changed by the time the answers arrive.
+        #   It starts again when this node begins an election, or grants a vote.
+        # TODO 7a (check no-minority-leader): replace the rule of TODO 1. Send a new term and your id to "/internal/vote",
+        #   and lead only with the votes of a majority. The term may have changed by the time the answers arrive.
         # TODO 8a (check no-disruption): first ask "/internal/pre-vote" whether you would win. Keep your term if not.
 
     def on_heartbeat(self, message: Json) -> Answer:
         # TODO 3 (checks election, failover): follow the sender unless its term is old, and note the time in heard_at.
-        return 200, {"success": True}
+        return 200, {"success": True, "term": self.term}
 
     def on_replicate(self, message: Json) -> Answer:
         # TODO 5 (checks replication, delete, rejoin): take the leader's data. Think of deleted keys, and of messages

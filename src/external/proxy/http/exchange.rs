@@ -31,6 +31,7 @@ const ABANDONED_TIMEOUT: Duration = Duration::from_secs(5);
 const MIN_SENDER_TIMEOUT: Duration = Duration::from_millis(200);
 /// After this time, a response counts as missing even if its sender still waits.
 const MAX_RESPONSE_TIME: Duration = Duration::from_secs(5);
+const CRASH_NOTICE_TIME: Duration = Duration::from_millis(300);
 /// The longest rest of a delay after the link has healed.
 const MAX_DELAY_AFTER_HEAL: Duration = Duration::from_secs(10);
 /// After this time, a chunked response counts as a stream.
@@ -242,10 +243,28 @@ impl Exchange {
                 self.count_failure(RequestFailure::Status(status), frame.body.clone());
             }
             (None, _) if self.is_judged() => {
-                self.count_failure(RequestFailure::Closed, BodyExcerpt::default());
                 self.record_missing_response();
+                task::spawn(self.count_closing());
             }
             _ => {}
+        }
+    }
+
+    /// A node that crashes for any reason closes all its connections, and the host notices that a little later.
+    fn count_closing(&self) -> impl Future<Output = ()> + use<> {
+        let failures = self.route.proxy.failures.clone();
+        let (summary, began) = (self.summary.clone(), self.began);
+
+        async move {
+            sleep(CRASH_NOTICE_TIME).await;
+            if failures.is_undisturbed(&summary, began) {
+                failures.add(
+                    &summary,
+                    began,
+                    RequestFailure::Closed,
+                    BodyExcerpt::default(),
+                );
+            }
         }
     }
 

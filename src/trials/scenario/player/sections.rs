@@ -128,11 +128,12 @@ impl<D: ClusterDriver> Player<'_, D> {
         }
 
         let what = &error.mismatch.what;
-        format!(
+        let mut excuse = Mismatch::from(format!(
             "the machine was too busy to deliver messages in time; \
             try again with --jobs 1 ({what})"
-        )
-        .into()
+        ));
+        excuse.excused = Some(error.mismatch);
+        excuse.into()
     }
 
     /// Logs the failure that ends the run, and adds its context.
