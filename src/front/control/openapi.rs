@@ -11,7 +11,7 @@ use crate::front::control::lifetime::Stopping;
 use crate::front::control::messages::{ListRestarted, Messages};
 use crate::front::lessons::desk::{DeskState, LessonRequest};
 use crate::front::sequence::Outline;
-use crate::hosts::tasks::http::listing::Listed;
+use crate::hosts::tasks::http::listing::KeyPage;
 use crate::hosts::tasks::http::response::{Error, KeyError, LimitError, VersionError};
 use crate::model::wire::control::{
     ClusterInfo, ClusterStatus, ErrorBody, EventRecord, KeptData, LeadershipTransferred,
@@ -441,7 +441,7 @@ fn node_document() -> String {
         json!({"type": "integer", "minimum": 1}),
         "The most keys in the page: 1,000 by default; a number above 10,000 counts as 10,000",
     )
-    .ok::<EntryPage<Listed>>()
+    .ok::<KeyPage>()
     .answer::<Error>("400", "A parameter is invalid");
     api.key_routes("", |operation| operation.rules(KEYS));
     api.add("openapi", "GET /openapi.json", "This document")

@@ -217,6 +217,7 @@ async fn keys(node: &Node, request: Request) -> Response {
         Some((key, siblings::as_one_value(&values)?))
     });
     let facts = NodeFacts {
+        total_keys: state.replica.live_keys(),
         max_value: node.cluster.options.max_value,
         run: Some(format!("{:x}", state.replica.start())),
         lacks_writes_of,

@@ -338,6 +338,10 @@ impl PartialEq for Store {
 pub(crate) struct ReadView(OrdMap<Key, VersionedValue>);
 
 impl ReadView {
+    pub(crate) fn key_count(&self) -> usize {
+        self.0.len()
+    }
+
     pub(crate) fn find(&self, key: &Key) -> Option<&VersionedValue> {
         self.0.get(key)
     }

@@ -44,6 +44,19 @@ pub(crate) struct Listed<'a> {
     value: Option<Value>,
 }
 
+/// The answer to `GET /keys`. `totalKeys` and `keys` are the fields of the course's store on a single node.
+#[derive(Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct KeyPage<'a> {
+    /// The number of all keys of this node, whatever the query selects.
+    total_keys: u64,
+    /// The names of the keys in `entries`.
+    keys: Vec<&'a Key>,
+    #[serde(flatten)]
+    page: EntryPage<Listed<'a>>,
+}
+
 pub(crate) struct Listing {
     pub(crate) prefix: Key,
     pub(crate) after: Option<Key>,
@@ -52,8 +65,9 @@ pub(crate) struct Listing {
     compares: bool,
 }
 
-/// What a node says about itself in a page. [`EntryPage`] describes the fields.
+/// What a node says about itself in a page. [`KeyPage`] describes the fields.
 pub(crate) struct NodeFacts {
+    pub(crate) total_keys: u64,
     pub(crate) max_value: usize,
     pub(crate) run: Option<String>,
     pub(crate) lacks_writes_of: Option<Vec<NodeId>>,
@@ -135,7 +149,13 @@ impl Listing {
             lacks_writes_of: facts.lacks_writes_of,
             omitted: Vec::new(),
         };
-        response::json(StatusCode::OK, &page)
+
+        let answer = KeyPage {
+            total_keys: facts.total_keys,
+            keys: page.entries.iter().map(|entry| entry.key).collect(),
+            page,
+        };
+        response::json(StatusCode::OK, &answer)
     }
 }
 
@@ -182,14 +202,17 @@ fn own_page(service: &Service, listing: &Listing) -> Response {
 
 fn page_of_run(service: &Service, listing: &Listing, run: Option<String>) -> Response {
     let holders = || service.context.acknowledged.holders_beyond(&service.id);
-    let facts = NodeFacts {
-        max_value: service.context.max_value,
-        run,
-        lacks_writes_of: listing.compares.then(holders).flatten(),
-    };
+    let lacks_writes_of = listing.compares.then(holders).flatten();
 
     // The copy shares its memory with the store, and the node goes on writing meanwhile.
     let store = service.view.read(|view| view.store.read_view());
+    let facts = NodeFacts {
+        total_keys: store.key_count() as u64,
+        max_value: service.context.max_value,
+        run,
+        lacks_writes_of,
+    };
+
     let matching = store.with_prefix(&listing.prefix, listing.after.as_ref());
     let entries = matching.map(|(key, slot)| (key, slot.value.clone()));
     listing.respond(entries, facts)
