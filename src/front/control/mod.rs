@@ -24,6 +24,7 @@ mod log;
 mod members;
 mod messages;
 mod metrics;
+mod misdirected;
 mod nodes;
 #[cfg(test)]
 mod openapi;

@@ -79,7 +79,7 @@ pub(super) async fn wrong_method(method: Method) -> Response {
     )
 }
 
-pub(super) async fn unknown_route() -> Response {
+pub(super) fn unknown_route() -> Response {
     let message = "unknown route".to_owned();
     let hint = "for the routes: cluster manual --schema control-api".to_owned();
     error_response(

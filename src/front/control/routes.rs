@@ -9,11 +9,11 @@ use axum::{Router, middleware};
 use http::StatusCode;
 
 use crate::front::control::input::{Arguments, on};
-use crate::front::control::response::{respond, unknown_route, wrong_method};
+use crate::front::control::response::{respond, wrong_method};
 use crate::front::control::{
     ControlState, auth, checks, dump, faults, gateway, history, lesson, lifetime, load, log,
-    members, messages, metrics, nodes, output, recording, services, status, stream, time, triggers,
-    undo, wait,
+    members, messages, metrics, misdirected, nodes, output, recording, services, status, stream,
+    time, triggers, undo, wait,
 };
 
 pub(super) fn router(shared: Arc<ControlState>) -> Router {
@@ -84,7 +84,7 @@ pub(super) fn router(shared: Arc<ControlState>) -> Router {
         .route("/api/tips/wipe", post(lifetime::take_wipe_tip))
         .route("/api/keep", post(lifetime::keep))
         .route("/api/down", post(lifetime::down))
-        .fallback(unknown_route)
+        .fallback(misdirected::answer)
         .method_not_allowed_fallback(wrong_method)
         .layer(middleware::from_fn_with_state(
             shared.clone(),
