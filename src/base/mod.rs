@@ -21,6 +21,7 @@
 //! | `types` | node ids, terms, log positions, modes, configuration |
 //! | `rules` | the rules of Raft that a cluster can run without |
 //! | `text` | escapes text for terminals; formats numbers and lists |
+//! | `french_number` | writes a quantity as French does |
 //! | `wrap` | breaks prose into lines that fit a terminal |
 //! | `value` | keys and values |
 //! | `encoding` | recognizes JSON that is not plain UTF-8 |
@@ -34,6 +35,7 @@ pub(crate) mod debug_log;
 pub(crate) mod encoding;
 pub(crate) mod error_code;
 pub(crate) mod event;
+pub(crate) mod french_number;
 pub(crate) mod glob;
 pub(crate) mod memory;
 pub(crate) mod mutants;

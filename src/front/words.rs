@@ -19,6 +19,9 @@ const REASON_PREFIX: &str = "reason: ";
 /// same.
 const REASON_VALUE: &str = r"cluster [^;]+|\S+(?:(?:,| \+) \S+)*";
 
+/// The placeholders in reasons that stand for a count or a measure. `page/base/words.js` has the same.
+const REASON_QUANTITIES: [&str; 3] = ["count", "limit", "time"];
+
 pub(super) static FRENCH: LazyLock<BTreeMap<String, String>> = LazyLock::new(|| {
     let mut table = toml::from_str(include_str!("words.toml")).expect("a test reads the table");
     add_predictions(&mut table);
@@ -84,7 +87,12 @@ fn translate_reason(english: &str, template: &str, french: &str) -> Option<Strin
 
     let mut text = french.to_owned();
     for name in pattern.capture_names().flatten() {
-        text = text.replace(&format!("{{{name}}}"), &values[name]);
+        let value = if REASON_QUANTITIES.contains(&name) {
+            Lang::Fr.quantity(&values[name])
+        } else {
+            values[name].to_owned()
+        };
+        text = text.replace(&format!("{{{name}}}"), &value);
     }
     Some(text)
 }
@@ -122,7 +130,7 @@ mod tests {
         let french = say_reason(Lang::Fr, english);
         assert_eq!(
             french,
-            "pas de confirmation en 1.5s\u{a0}; il manque node-2, node-3"
+            "pas de confirmation en 1,5s\u{a0}; il manque node-2, node-3"
         );
     }
 

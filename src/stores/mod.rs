@@ -233,7 +233,8 @@ impl ProbeFailure {
             ProbeFailure::Silent(limit) => say!(
                 lang,
                 "it gave no answer within {limit:?}, so it hangs or waits for another node",
-                "il n'a pas répondu en {limit:?}, donc il est bloqué ou attend un autre nœud"
+                "il n'a pas répondu en {limit:?}, donc il est bloqué ou attend un autre nœud",
+                limit
             ),
             ProbeFailure::Closed => say!(
                 lang,

@@ -18,11 +18,16 @@ pub enum Lang {
 }
 
 /// Formats the English or the French text. Each names the variables that it needs, as in `format!`.
+///
+/// The variables after the two texts are quantities, which the French text writes in the French way.
 macro_rules! say {
-    ($lang:expr, $english:literal, $french:literal) => {
+    ($lang:expr, $english:literal, $french:literal $(, $quantity:ident)*) => {
         match $lang {
             $crate::base::event::event_text::Lang::En => format!($english),
-            $crate::base::event::event_text::Lang::Fr => format!($french),
+            $crate::base::event::event_text::Lang::Fr => {
+                $(let $quantity = $crate::base::french_number::FrenchNumber(&$quantity);)*
+                format!($french)
+            }
         }
     };
 }
@@ -40,6 +45,11 @@ impl Lang {
             (_, 1) | (Lang::Fr, 0) => "",
             _ => "s",
         }
+    }
+
+    /// Writes a count or a measure that stands outside [`say`].
+    pub(crate) fn quantity(self, quantity: impl std::fmt::Display) -> String {
+        say!(self, "{quantity}", "{quantity}", quantity)
     }
 
     /// Reads the field `lang` of a cluster.
@@ -217,7 +227,8 @@ fn sentence(lang: Lang, event: &Event) -> String {
             say!(
                 lang,
                 "stores {number} entries from {from}",
-                "stocke {entries} entrées de {from}"
+                "stocke {entries} entrées de {from}",
+                entries
             )
         }
         Event::Snapshot { from, keys, index } => {
@@ -382,7 +393,7 @@ fn sentence(lang: Lang, event: &Event) -> String {
 
 fn count_keys(lang: Lang, count: u64) -> String {
     let s = lang.plural_ending(count);
-    say!(lang, "{count} key{s}", "{count} clé{s}")
+    say!(lang, "{count} key{s}", "{count} clé{s}", count)
 }
 
 fn tail_truncated(lang: Lang, count: u64, leader: &NodeId) -> String {
@@ -392,7 +403,8 @@ fn tail_truncated(lang: Lang, count: u64, leader: &NodeId) -> String {
     say!(
         lang,
         "replaces {entries} that it had not applied by those of {leader}",
-        "remplace {count} entrée{s} non appliquée{s} par celles de {leader}"
+        "remplace {count} entrée{s} non appliquée{s} par celles de {leader}",
+        count
     )
 }
 
@@ -406,7 +418,8 @@ fn found(lang: Lang, writes: &[LostWrite], count: u64) -> String {
         "receives {count} acknowledged write{s} that counted as lost and {were} still in flight: \
         {keys}",
         "reçoit {count} écriture{s} confirmée{s}, comptée{s} comme perdue{s} mais encore en \
-        route : {keys}"
+        route : {keys}",
+        count
     )
 }
 
@@ -419,7 +432,8 @@ fn what_is_lost(lang: Lang, loss: &Loss) -> String {
     say!(
         lang,
         "LOST {grouped} acknowledged write{s}: {keys}",
-        "a PERDU {count} écriture{s} confirmée{s} : {keys}"
+        "a PERDU {count} écriture{s} confirmée{s} : {keys}",
+        count
     )
 }
 
@@ -460,7 +474,7 @@ fn keys_of(lang: Lang, writes: &[LostWrite], count: u64) -> String {
     if writes.is_empty() {
         return say!(lang, "unknown keys", "clés inconnues");
     }
-    lost_keys(writes, count, EVENT_KEYS)
+    lost_keys_in(lang, writes, count, EVENT_KEYS)
 }
 
 /// Splits why a node ended into the reason and the last lines of its process, for which one line has no room. Those lines
@@ -486,6 +500,20 @@ pub(crate) fn lost_keys<'a>(
     count: u64,
     max_keys: usize,
 ) -> String {
+    lost_keys_in(Lang::En, writes, count, max_keys)
+}
+
+fn lost_keys_in<'a>(
+    lang: Lang,
+    writes: impl IntoIterator<Item = &'a LostWrite>,
+    count: u64,
+    max_keys: usize,
+) -> String {
+    let number = |count: u64| {
+        let grouped = format_number(count);
+        say!(lang, "{grouped}", "{count}", count)
+    };
+
     let mut keys: Vec<(&Key, u64)> = Vec::new();
     for write in writes {
         match keys.iter_mut().find(|(key, _)| **key == write.key) {
@@ -497,13 +525,13 @@ pub(crate) fn lost_keys<'a>(
     let rest = count.saturating_sub(keys.iter().map(|(_, writes)| writes).sum());
     let named = keys.iter().map(|(key, writes)| match writes {
         1 => key.as_str().to_owned(),
-        n => format!("{} ({})", key.as_str(), format_number(*n)),
+        n => format!("{} ({})", key.as_str(), number(*n)),
     });
     let mut named: Vec<String> = named.collect();
     if named.is_empty() {
         return "unknown keys".to_owned();
     }
-    named.extend((rest > 0).then(|| format!("… ({})", format_number(rest))));
+    named.extend((rest > 0).then(|| format!("… ({})", number(rest))));
     named.join(", ")
 }
 

@@ -101,7 +101,7 @@ impl SomeNodes {
         let count = self.count;
 
         match self.ids.as_slice() {
-            [] => say!(lang, "{count} nodes", "{count} nœuds"),
+            [] => say!(lang, "{count} nodes", "{count} nœuds", count),
             [only] => only.to_string(),
             [first @ .., last] => {
                 let first = join(first, ", ");
@@ -117,7 +117,7 @@ fn count_writes(lang: Lang, count: u64) -> String {
     }
 
     let number = format_number(count);
-    say!(lang, "{number} writes", "{count} écritures")
+    say!(lang, "{number} writes", "{count} écritures", count)
 }
 
 fn condition(lang: Lang, kind: ConditionKind) -> String {

@@ -71,7 +71,7 @@ pub(super) async fn perform(
     if let Some(detail) = detail {
         let style = LogStyle::of(&shared.host.info(), true);
         report.sentences = step_sentences(&report, style, detail);
-        report.lines = step_lines(&report.sentences);
+        report.lines = step_lines(&report.sentences, style.lang());
     }
     Ok(report)
 }

@@ -67,9 +67,12 @@ pub(crate) fn step_sentences(
 }
 
 /// Puts the time before each sentence, in a column.
-pub(crate) fn step_lines(sentences: &[TimedSentence]) -> Vec<String> {
-    let time_text = |sentence: &TimedSentence| format!("+{}", span_text(sentence.after_us));
-    let widths = sentences.iter().map(|sentence| time_text(sentence).len());
+pub(crate) fn step_lines(sentences: &[TimedSentence], lang: Lang) -> Vec<String> {
+    let time_text =
+        |sentence: &TimedSentence| format!("+{}", lang.quantity(span_text(sentence.after_us)));
+    let widths = sentences
+        .iter()
+        .map(|sentence| time_text(sentence).chars().count());
     let width = widths.max().unwrap_or(0);
 
     let align =
@@ -100,7 +103,8 @@ impl StepText {
             say!(
                 self.style.lang(),
                 "✗ a safety property was violated: see the line at +{time}",
-                "✗ une propriété de sûreté a été violée : voir la ligne à +{time}"
+                "✗ une propriété de sûreté a été violée : voir la ligne à +{time}",
+                time
             )
         })
     }
@@ -192,7 +196,8 @@ fn omitted_events(count: usize, lang: Lang) -> Option<String> {
         say!(
             lang,
             "further messages are not shown ({count}); take shorter steps",
-            "d'autres messages ne sont pas montrés ({count}) ; faites des pas plus courts"
+            "d'autres messages ne sont pas montrés ({count}) ; faites des pas plus courts",
+            count
         )
     })
 }
@@ -220,7 +225,8 @@ fn last_words(report: &TimeReport, lang: Lang) -> Option<String> {
         _ if omitted > 0 => say!(
             lang,
             "the log has the other changes ({omitted})",
-            "le journal a les autres changements ({omitted})"
+            "le journal a les autres changements ({omitted})",
+            omitted
         ),
         _ if ends_with_event || !report.sent.is_empty() => return None,
         None => say!(lang, "no node has changed", "aucun nœud n'a changé"),
@@ -251,7 +257,8 @@ fn next_timer(state: &TimeState, lang: Lang) -> String {
     say!(
         lang,
         "next timer: the election timeout of {node}, in {left}, unless it hears from a leader",
-        "prochain délai : celui d'élection de {node}, dans {left}, sauf s'il entend un leader"
+        "prochain délai : celui d'élection de {node}, dans {left}, sauf s'il entend un leader",
+        left
     )
 }
 
@@ -266,14 +273,16 @@ fn later_work(report: &TimeReport, lang: Lang) -> Vec<String> {
         sentences.push(say!(
             lang,
             "message {number} is due at {to} in {left}",
-            "le message {number} est attendu chez {to} dans {left}"
+            "le message {number} est attendu chez {to} dans {left}",
+            left
         ));
     }
     if let Some(left) = report.fault_ends_in_us.map(span_text) {
         sentences.push(say!(
             lang,
             "a fault ends in {left}",
-            "une panne finit dans {left}"
+            "une panne finit dans {left}",
+            left
         ));
     }
     sentences

@@ -147,7 +147,7 @@ fn isolation(lang: Lang, direction: Direction) -> String {
 }
 
 fn clock_skew(lang: Lang, rate_ppm: u32) -> String {
-    let rate = decimal(lang, f64::from(rate_ppm) / 1e6);
+    let rate = lang.quantity(f64::from(rate_ppm) / 1e6);
     say!(
         lang,
         "its clock runs {rate} times as fast",
@@ -293,18 +293,13 @@ fn class_name(lang: Lang, class: MessageClass) -> String {
 
 /// Returns a chance such as `2.5 %`, unless it is zero.
 fn percent(lang: Lang, chance: Permille) -> Option<String> {
-    (chance > 0).then(|| decimal(lang, f64::from(chance) / 10.0) + " %")
-}
-
-fn decimal(lang: Lang, number: f64) -> String {
-    let with_comma = number.to_string().replace('.', ",");
-    say!(lang, "{number}", "{with_comma}")
+    (chance > 0).then(|| lang.quantity(f64::from(chance) / 10.0) + " %")
 }
 
 fn size(lang: Lang, bytes: u64) -> String {
     match bytes {
         whole if whole % (1 << 20) == 0 => format!("{} MiB", whole >> 20),
         whole if whole % (1 << 10) == 0 => format!("{} KiB", whole >> 10),
-        bytes => say!(lang, "{bytes} bytes", "{bytes} octets"),
+        bytes => say!(lang, "{bytes} bytes", "{bytes} octets", bytes),
     }
 }

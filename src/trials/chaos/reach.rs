@@ -37,7 +37,8 @@ pub(crate) fn describe_openings_in_cuts(store: &StoreInfo, lang: Lang) -> Option
         nothing if they closed before its end. A real network lets connect() time out",
         "des connexions entre les nœuds ont pu s'ouvrir pendant une coupure ({count} en tout), \
         et n'ont rien livré si elles se sont fermées avant sa fin. Sur un vrai réseau, connect() \
-        expire"
+        expire",
+        count
     );
     if !store.subject().is_users_program() {
         return Some(fact);

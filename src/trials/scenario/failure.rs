@@ -187,7 +187,8 @@ impl Mismatch {
 
     pub(super) fn after_waiting(self, within: Micros) -> Mismatch {
         let within = within as f64 / 1e6;
-        let limit = Narration::new(|lang| say!(lang, "within {within} s", "en {within} s au plus"));
+        let limit =
+            Narration::new(|lang| say!(lang, "within {within} s", "en {within} s au plus", within));
         Mismatch {
             is_timeout: true,
             what: format!("not within {within} s: {}", self.what),

@@ -215,8 +215,9 @@ impl State<'_> {
 
     /// On an external store, the right number is not certain either. The steps go on, and the record says so.
     fn lost(&self, count: u64) -> Truth {
-        let expected =
-            Narration::new(|lang| say!(lang, "{count} lost", "{count} écriture(s) perdue(s)"));
+        let expected = Narration::new(|lang| {
+            say!(lang, "{count} lost", "{count} écriture(s) perdue(s)", count)
+        });
 
         if self.observed.lost > count {
             return Truth::is_not(self.mismatch(expected));
@@ -229,7 +230,8 @@ impl State<'_> {
             say!(
                 lang,
                 "at least {min} lost",
-                "au moins {min} écriture(s) perdue(s)"
+                "au moins {min} écriture(s) perdue(s)",
+                min
             )
         });
         self.lost_at_least(min, expected)

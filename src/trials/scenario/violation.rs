@@ -33,7 +33,8 @@ impl Mismatch {
                 say!(
                     lang,
                     "{lost} acknowledged writes are lost. For example:",
-                    "{lost} écritures confirmées sont perdues. Par exemple :"
+                    "{lost} écritures confirmées sont perdues. Par exemple :",
+                    lost
                 )
             });
             seen = Narration::join(&[count, seen], " ");
@@ -140,7 +141,7 @@ fn is_source(write: &RecordedOperation, read: &RecordedOperation) -> bool {
 }
 
 fn describe(run: &RecordedRun, operation: &RecordedOperation, lang: Lang) -> String {
-    let call = describe_call(run, operation);
+    let call = describe_call(run, operation, lang);
     let text = match &operation.end {
         Completion::Ok(Some(value)) if &**value == NO_VALUE => {
             say!(lang, "{call} found no key", "{call} n'a pas trouvé la clé")
@@ -164,7 +165,7 @@ fn describe(run: &RecordedRun, operation: &RecordedOperation, lang: Lang) -> Str
     }
 }
 
-fn describe_call(run: &RecordedRun, operation: &RecordedOperation) -> String {
+fn describe_call(run: &RecordedRun, operation: &RecordedOperation, lang: Lang) -> String {
     let key = &run.keys[operation.key];
     let call = match &operation.call {
         Call::Read => format!("GET {key}"),
@@ -175,9 +176,11 @@ fn describe_call(run: &RecordedRun, operation: &RecordedOperation) -> String {
     };
 
     let [from, to] = [operation.invoked_at, operation.returned_at].map(|at| at as f64 / 1e6);
+    let period = say!(lang, "{from:.3}–{to:.3} s", "{from:.3}–{to:.3} s", from, to);
+
     match &operation.asked {
-        Some(node) => format!("{call} ({node}, {from:.3}–{to:.3} s)"),
-        None => format!("{call} ({from:.3}–{to:.3} s)"),
+        Some(node) => format!("{call} ({node}, {period})"),
+        None => format!("{call} ({period})"),
     }
 }
 

@@ -191,7 +191,11 @@ impl Terminal {
         }
 
         if result.took_ms > 0 {
-            let later = say_with(self.lang, "(after {ms} ms)", result.took_ms);
+            let later = say_with(
+                self.lang,
+                "(after {ms} ms)",
+                self.lang.quantity(result.took_ms),
+            );
             out::print(&fold(&later))?;
         }
         type_command(command)?;
@@ -272,7 +276,11 @@ impl Terminal {
     }
 
     fn describe(&self, outcome: &Outcome) -> String {
-        let lost = say_with(self.lang, "acknowledged writes lost: {n}", outcome.lost);
+        let lost = say_with(
+            self.lang,
+            "acknowledged writes lost: {n}",
+            self.lang.quantity(outcome.lost),
+        );
         if outcome.has_sites {
             return lost;
         }

@@ -5,7 +5,7 @@
 // recording. A request that waited on its connection would end with a reload of the page.
 
 import { byId, onClick, set, setText } from "../base/dom.js";
-import { conditionText, labelled, say, sayReason } from "../base/words.js";
+import { conditionText, labelled, quantity, say, sayReason } from "../base/words.js";
 import { roleWord } from "../picture/node_box.js";
 import { store } from "../recording/store.js";
 import { requestOf } from "../recording/traffic.js";
@@ -321,7 +321,7 @@ export class ClientForm {
 
       own.end(short, hasFailed ? "no" : "yes", true);
       if (call !== "get" && !hasFailed) this.acknowledge(request);
-      report(own.isStepped ? sentence : `${sentence} (${response.time.toFixed(0)} ms)`, hasFailed);
+      report(own.isStepped ? sentence : `${sentence} (${quantity(Math.round(response.time))} ms)`, hasFailed);
     } catch (error) {
       const silence = call === "get" ? say("no response") : say("outcome unknown");
 

@@ -195,9 +195,16 @@ fn check_duration(took: Micros, at_least: Micros) -> Result<(), StepError> {
 
     let took = seconds(took);
     let at_least = seconds(at_least);
-    let expected =
-        Narration::new(|lang| say!(lang, "at least {at_least} s", "au moins {at_least} s"));
-    let seen = Narration::new(|lang| say!(lang, "done after {took} s", "terminé après {took} s"));
+    let expected = Narration::new(|lang| {
+        say!(
+            lang,
+            "at least {at_least} s",
+            "au moins {at_least} s",
+            at_least
+        )
+    });
+    let seen =
+        Narration::new(|lang| say!(lang, "done after {took} s", "terminé après {took} s", took));
 
     let what = format!("{}; expected {}", seen.english, expected.english);
     Err(Mismatch::new(Concern::Answer, expected, seen)
