@@ -171,6 +171,7 @@ fn exercise_3_shows_each_improvement_with_the_same_fault() {
     ];
     in_order(&printed, &waits);
     let printed = run_exercise(&["3", "--lang", "fr"], "", 0);
+    assert!(printed.contains("(après 5\u{202f}000"), "{printed}");
     in_order(&printed, &lines);
     in_order(&printed, &["Côte à côte :", "pré-vote"]);
 }
@@ -652,7 +653,10 @@ fn exercise_without_a_number_shows_the_menu_and_five_questions() {
     let printed = run_exercise(&["--lang", "fr"], "", 0);
     in_order(
         &printed,
-        &["cluster exercise 3 --lang fr", "Pourquoi répliquons-nous"],
+        &[
+            "cluster exercise 3 --step --lang fr",
+            "Pourquoi répliquons-nous",
+        ],
     );
     in_order(&printed, &["  5. ", "synchrone"]);
     let printed = run_exercise(&["questions"], "", 0);

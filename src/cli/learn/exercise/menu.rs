@@ -147,7 +147,7 @@ mod tests {
         for menu in [include_str!("menu.en.txt"), include_str!("menu.fr.txt")] {
             for (name, _) in all_lessons() {
                 assert!(
-                    menu.contains(&format!("cluster exercise {name} ")),
+                    menu.contains(&format!("cluster exercise {name} --step ")),
                     "{name}"
                 );
             }
