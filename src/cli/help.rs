@@ -13,14 +13,24 @@ const GROUPS: [(&str, &[&str]); 6] = [
         "Getting started",
         &[
             "up", "put", "get", "kill", "status", "revive", "watch", "open", "down", "compose",
-            "exercise", "manual",
+            "exercise", "init", "grade", "manual",
         ],
     ),
     (
         "Run a cluster",
         &[
-            "ls", "wait", "logs", "save", "stop", "start", "restart", "engines", "attach", "add",
-            "remove", "transfer", "node",
+            "ls",
+            "wait",
+            "logs",
+            "save",
+            "stop",
+            "start",
+            "restart",
+            "add",
+            "remove",
+            "transfer",
+            "node",
+            "completions",
         ],
     ),
     (
@@ -48,18 +58,12 @@ const GROUPS: [(&str, &[&str]); 6] = [
     ),
     (
         "Test and analyze",
-        &[
-            "lost",
-            "chaos",
-            "crashtest",
-            "sweep",
-            "run",
-            "compare",
-            "check",
-            "sim",
-        ],
+        &["lost", "chaos", "run", "compare", "check", "sim"],
     ),
-    ("Learn", &["init", "grade", "completions"]),
+    (
+        "Test databases and applications",
+        &["engines", "attach", "crashtest", "sweep"],
+    ),
 ];
 
 /// The flags of `up` by their ids, under the headings of `up --help`. A new flag needs a place here.
@@ -69,15 +73,15 @@ const FLAGS_OF_UP: [(&str, &str); 8] = [
         "nodes detach raft data_dir port course of_record",
     ),
     (
+        "Elections and replication",
+        "election replication fixed_timeout no_pre_vote no_check_quorum without logs leaders conflicts",
+    ),
+    (
         "Your own program",
         "exec compose build last_build plain_run volumes_of start_only network services routes contract failover",
     ),
     ("A real database", "engine settings"),
     ("An existing server", "urls variables files kept remote"),
-    (
-        "Elections and replication",
-        "election replication fixed_timeout no_pre_vote no_check_quorum without logs leaders conflicts",
-    ),
     (
         "Timing and limits",
         "time seed heartbeat election_timeout write_timeout snapshot_every max_value",
@@ -137,11 +141,9 @@ pub(super) fn with_short_list(command: Command) -> Command {
 
 {{usage-heading}} {{usage}}
 
-{}{}
-  cluster up -d && cluster put name Alice && cluster get name --from node-2
+{}{} cluster up -d && cluster put name Alice && cluster get name --from 2
 
-For one command: cluster COMMAND -h
-For all commands and the global options: cluster --help",
+For one command: cluster COMMAND -h. For all commands: cluster --help",
         group(&command, title, names),
         heading(&command, "Example")
     );
