@@ -70,7 +70,7 @@ const GROUPS: [(&str, &[&str]); 6] = [
 const FLAGS_OF_UP: [(&str, &str); 8] = [
     (
         "Options",
-        "nodes detach raft data_dir port course of_record",
+        "nodes detach owner raft data_dir port course of_record",
     ),
     (
         "Elections and replication",

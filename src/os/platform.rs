@@ -5,6 +5,7 @@
 //! | job | Linux | portable |
 //! |---|---|---|
 //! | notice the end of a process | a pidfd | `ps` |
+//! | tell an owner from a later process with its id | a pidfd | its start time in `ps` |
 //! | notice a suspended process | `/proc` | `ps` |
 //! | start a supervisor | `/proc/self/exe` | the path of this executable |
 //! | signal a program's descendants | a subreaper and `/proc` | its process group |

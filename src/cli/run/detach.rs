@@ -12,6 +12,7 @@ use tracing::debug;
 use crate::base::debug_log::{self, OrLog};
 use crate::base::error_code::ErrorCode;
 use crate::base::shell;
+use crate::cli::run::owner;
 use crate::cli::run::started::{Started, way_to_end};
 use crate::cli::run::up::CLIENTS_REACH;
 use crate::cli::shared::command_line::CommandLine;
@@ -41,6 +42,8 @@ pub(crate) struct Start {
     boot_limit: Duration,
     /// What the user's programs do during a long boot. Other nodes need no such note.
     boot_note: Option<&'static str>,
+    /// Then no file of the start may remain, even if this process is killed.
+    has_owner: bool,
 }
 
 /// When a start returns. Each of these includes those before it.
@@ -80,7 +83,8 @@ pub(crate) fn is_in_background() -> bool {
 
 pub(crate) async fn run(up: &Up, global: &GlobalArgs) -> Result<(), CliError> {
     // This checks the options before anything starts.
-    let launch = up.launch(global)?;
+    let owner = owner::find(up)?;
+    let launch = owner::read_launch(owner.as_ref(), || up.launch(global))?;
 
     let mut words = Vec::from_iter(std::env::args_os().skip(1));
     words.extend(
@@ -93,10 +97,15 @@ pub(crate) async fn run(up: &Up, global: &GlobalArgs) -> Result<(), CliError> {
     } else {
         Awaited::Leader
     };
-    let how = Start::new(words, launch.engine(), awaited);
-    start(up, &launch, global, &how).await?;
+    let how = Start {
+        has_owner: owner.is_some(),
+        ..Start::new(words, launch.engine(), awaited)
+    };
 
-    up.announce_stopped_time(&launch, global)
+    match (start(up, &launch, global, &how).await, &owner) {
+        (Err(error), Some(owner)) => Err(owner::explain_failure(owner, error)),
+        (started, _) => started,
+    }
 }
 
 pub(super) async fn start(
@@ -108,7 +117,10 @@ pub(super) async fn start(
     announce_servers(launch, CLIENTS_REACH);
 
     let started = how.spawn(global).await?;
-    started.print_cluster(up, launch.subject(), global)
+    let global = &up.for_hints(&started.running.state.name, global);
+
+    started.print_cluster(up, launch.subject(), global)?;
+    up.announce_stopped_time(launch, global)
 }
 
 impl Start {
@@ -131,6 +143,7 @@ impl Start {
             awaited,
             boot_limit: BOOT_TIMEOUT + longest_boot.unwrap_or_default(),
             boot_note,
+            has_owner: false,
         }
     }
 
@@ -168,7 +181,13 @@ impl Start {
 
 impl<'a> Boot<'a> {
     fn begin(start: &'a Start, global: &'a GlobalArgs) -> Result<Boot<'a>, CliError> {
-        let log = NewLog::create(&global.cluster.clone().unwrap_or_default())?;
+        let name = global.cluster.clone().unwrap_or_default();
+        let log = if start.has_owner {
+            NewLog::create_guarded(&name)?
+        } else {
+            NewLog::create(&name)?
+        };
+
         let child = background_command(&log)
             .and_then(|mut command| command.args(&start.words).stdin(Stdio::null()).spawn())
             .map_err(|error| CliError::system("cannot start in the background", &error))?;
@@ -251,14 +270,10 @@ impl<'a> Boot<'a> {
 
     /// Returns `None` until the control server of our child answers.
     async fn observe(&self) -> Option<Started> {
-        let named = GlobalArgs {
-            cluster: Some(self.global.cluster.clone().unwrap_or_default()),
-            ..GlobalArgs::default()
-        };
-        let running = target::find_running(&named).ok();
-        let running = running.filter(|running| running.state.pid == self.child.id())?;
+        let mut running = registry::list_all().ok()?.into_iter();
+        let state = running.find(|state| state.pid == self.child.id())?;
 
-        Started::observe(running).await.ok()
+        Started::observe(target::connect(state).ok()?).await.ok()
     }
 
     /// Fails if the nodes have had enough time to elect a leader.
@@ -293,8 +308,12 @@ impl<'a> Boot<'a> {
         // This fails only if the process has just ended.
         self.child.kill().or_log("kill the background process");
         let message = format!("the cluster did not start within {limit:?}");
-        Err(CliError::new(ErrorCode::BootFailed, message)
-            .hint(format!("see its log: {}", self.log.path().display())))
+        let hint = if self.start.has_owner {
+            "to see its output, leave out --detach".to_owned()
+        } else {
+            format!("see its log: {}", self.log.path().display())
+        };
+        Err(CliError::new(ErrorCode::BootFailed, message).hint(hint))
     }
 
     fn note_long_wait(&mut self) {
@@ -366,15 +385,20 @@ fn leader_timeout(status: &ClusterStatus) -> Duration {
 
 /// The cluster keeps running, because the user may be able to repair it.
 fn no_leader_error(running: &RunningCluster, status: &ClusterStatus) -> CliError {
-    let (purpose, end) = way_to_end(may_have_directory(running));
+    let (purpose, end) = way_to_end(is_worth_stopping(running));
+    let command =
+        |name| CommandLine::new(name).in_cluster(shell::unless_default(&running.state.name));
 
     no_leader(running, &format!(": {}", status.warnings.join("; ")))
-        .see_status()
-        .suggest(purpose, CommandLine::new(end))
+        .suggest("see", command("status"))
+        .suggest(purpose, command(end))
 }
 
-fn may_have_directory(running: &RunningCluster) -> bool {
-    registry::start_options(&running.state).is_none_or(|options| options.data_dir.is_some())
+fn is_worth_stopping(running: &RunningCluster) -> bool {
+    let options = registry::start_options(&running.state);
+    let may_have_directory = options.is_none_or(|options| options.data_dir.is_some());
+
+    may_have_directory && !running.state.purpose.has_owner()
 }
 
 /// `why` continues the sentence.
@@ -390,7 +414,7 @@ fn no_election_error(running: &RunningCluster, why: &str) -> CliError {
     let command =
         |name| CommandLine::new(name).in_cluster(shell::unless_default(&running.state.name));
 
-    let (purpose, end) = way_to_end(may_have_directory(running));
+    let (purpose, end) = way_to_end(is_worth_stopping(running));
     no_leader(running, why).hint(format!(
         "to see all output: {}; to draw the messages: {}; {purpose}: {}",
         command("logs"),

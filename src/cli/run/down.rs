@@ -96,6 +96,12 @@ impl Down {
     fn find_stopped(&self, global: &GlobalArgs) -> Option<StoppedCluster> {
         // Without a name, `down` means the default cluster. It must not reach another one that the user has stopped.
         let named = self.with_name(global);
+
+        // A lesson shows `cluster down` for its own cluster, which has no data to lose.
+        if named.cluster.is_none() && registry::find(None).is_ok() {
+            return None;
+        }
+
         let is_meant = |record: &StoppedCluster| {
             named.cluster.is_some() || unless_default(&record.name).is_none()
         };
@@ -154,7 +160,14 @@ pub(crate) async fn run(args: &Down, global: &GlobalArgs) -> Result<(), CliError
 
     let name = match args.find_stopped(global) {
         Some(record) => record.name,
-        None => args.find_running(global)?.state.name,
+        None => {
+            let running = args.find_running(global)?;
+            // No command stops or starts such a cluster, and a test that is killed now would leave the file of a turn.
+            if running.state.purpose.has_owner() {
+                return end(&running, None, global).await;
+            }
+            running.state.name
+        }
     };
     let _turn = turn::wait_for(&name, global).await?;
     turn::finish_despite_signal("down", &name)?;

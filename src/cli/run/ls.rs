@@ -9,7 +9,7 @@ use crate::base::types::NodeId;
 use crate::cli::shared::replay_wait::present_replay;
 use crate::cli::shared::{CliError, GlobalArgs, kept_data, out};
 use crate::client::control::ControlClient;
-use crate::client::registry::{self, StateFile, stopped};
+use crate::client::registry::{self, Purpose, StateFile, stopped};
 use crate::front::views::table;
 use crate::model::wire::control::{ClusterStatus, NodeAddress, NodeState};
 
@@ -32,6 +32,7 @@ struct Row {
     version: String,
     started_at: String,
     control: String,
+    purpose: Purpose,
     leader: Option<NodeId>,
     nodes: Vec<NodeAddress>,
     /// Empty if the cluster does not answer.
@@ -40,7 +41,7 @@ struct Row {
 
 pub(crate) async fn run(_: &Ls, global: &GlobalArgs) -> Result<(), CliError> {
     let mut rows = Vec::new();
-    for state in registry::list()? {
+    for state in registry::list_all()? {
         rows.push(row(state, global).await);
     }
 
@@ -58,24 +59,35 @@ pub(crate) async fn run(_: &Ls, global: &GlobalArgs) -> Result<(), CliError> {
         );
         return Ok(());
     }
-    let mut list = table::plain_table(&["name", "nodes", "leader", "pid", "since", "control"]);
-    for row in &rows {
+    out::print(&cluster_table(&rows))?;
+    out::print(&format!("\n{}", node_table(&rows)))
+}
+
+fn cluster_table(rows: &[Row]) -> String {
+    let has_holders = rows.iter().any(|row| !row.purpose.is_ordinary());
+    let mut header = vec!["name", "nodes", "leader", "pid", "since", "control"];
+    header.extend(has_holders.then_some("belongs to"));
+
+    let mut list = table::plain_table(&header);
+    for row in rows {
         let leader = row
             .leader
             .as_ref()
             .map_or("-".to_owned(), ToString::to_string);
-        list.add_row([
+        let mut cells = vec![
             row.name.clone(),
             row.nodes.len().to_string(),
             leader,
             row.pid.to_string(),
             table::ago(&row.started_at),
             row.control.clone(),
-        ]);
+        ];
+        cells.extend(has_holders.then(|| row.purpose.holder()));
+        list.add_row(cells);
     }
+
     // `--json` has everything.
-    out::print(&table::fitted(list, out::width(), [4, 3]))?;
-    out::print(&format!("\n{}", node_table(&rows)))
+    table::fitted(list, out::width(), [4, 3])
 }
 
 fn node_table(rows: &[Row]) -> String {
@@ -131,6 +143,7 @@ async fn row(state: StateFile, global: &GlobalArgs) -> Row {
         version: state.version,
         started_at: state.started_at,
         control: state.control,
+        purpose: state.purpose,
         states: rows.map(|row| (row.id.clone(), row.state)).collect(),
         leader: status.and_then(|it| it.leader),
         nodes: state.nodes,

@@ -10,6 +10,7 @@ pub(super) mod ls;
 pub(super) mod members;
 pub(super) mod node;
 pub(super) mod open;
+mod owner;
 pub(super) mod restart;
 pub(super) mod save;
 pub(super) mod start;

@@ -1,5 +1,7 @@
 //! Tells the user what has started in the background: its warnings, its addresses, and the next commands.
 
+use serde::Serialize;
+
 use crate::base::event::event_text::Lang;
 use crate::base::text::{clean, join};
 use crate::cli::run::up::{USE_PROXY, WithControl, addresses, control_address};
@@ -8,8 +10,10 @@ use crate::cli::shared::notices::repeat_notices;
 use crate::cli::shared::target::RunningCluster;
 use crate::cli::shared::up_args::Up;
 use crate::cli::shared::{CliError, GlobalArgs, out};
+use crate::client::registry::Purpose;
+use crate::client::registry::stopped::Ports;
 use crate::front::views::table::site_leaders;
-use crate::model::wire::control::ClusterStatus;
+use crate::model::wire::control::{ClusterStatus, NodeAddress};
 use crate::model::wire::subject::StoreUnderTest;
 use crate::model::wire::subject::Subject;
 
@@ -17,6 +21,14 @@ pub(crate) struct Started {
     pub(super) running: RunningCluster,
     pub(super) store: StoreUnderTest,
     pub(super) status: ClusterStatus,
+}
+
+/// A node in `up --detach --json`.
+#[derive(Serialize)]
+struct NodeWithPort<'a> {
+    #[serde(flatten)]
+    address: &'a NodeAddress,
+    port: Option<u16>,
 }
 
 /// Where the user sees the output of a project.
@@ -131,7 +143,13 @@ impl Started {
 
     fn print_json(&self) -> Result<(), CliError> {
         let state = &self.running.state;
-        let nodes = state.nodes.iter().map(|node| WithControl::new(node, state));
+        let ports = Ports::of(state).nodes;
+
+        let nodes = state.nodes.iter().map(|address| NodeWithPort {
+            address,
+            port: ports.get(&address.id).copied(),
+        });
+        let nodes = nodes.map(|node| WithControl::new(node, state));
         out::print_json(&Vec::from_iter(nodes))
     }
 
@@ -143,8 +161,12 @@ impl Started {
         };
 
         let state = &self.running.state;
+        let end = match state.purpose {
+            Purpose::Owner { pid } => format!(" until process {pid} ends"),
+            _ => String::new(),
+        };
         format!(
-            "cluster {} runs in the background (pid {}){leader}",
+            "cluster {} runs in the background (pid {}){end}{leader}",
             state.name, state.pid
         )
     }
@@ -189,7 +211,7 @@ fn next_steps(up: &Up, subject: Subject, global: &GlobalArgs) -> String {
         None => "its data is in memory".to_owned(),
     };
 
-    let (purpose, command) = way_to_end(up.data_dir.is_some());
+    let (purpose, command) = way_to_end(up.data_dir.is_some() && up.owner.is_none());
     format!(
         "{data}; to see its events: {}; {purpose}: {}",
         CommandLine::for_cluster(global, "logs").arg("-f"),
@@ -198,9 +220,9 @@ fn next_steps(up: &Up, subject: Subject, global: &GlobalArgs) -> String {
 }
 
 /// Returns the purpose and the name of the command that ends a cluster. Without a data directory, `stop` would make
-/// one, which the next `up` leaves behind.
-pub(super) fn way_to_end(has_directory: bool) -> (&'static str, &'static str) {
-    if has_directory {
+/// one, which the next `up` leaves behind. It refuses the cluster of an owner.
+pub(super) fn way_to_end(is_worth_stopping: bool) -> (&'static str, &'static str) {
+    if is_worth_stopping {
         ("to stop it", "stop")
     } else {
         ("to end and remove it", "down")

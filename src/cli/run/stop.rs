@@ -18,7 +18,7 @@ use crate::cli::shared::target::RunningCluster;
 use crate::cli::shared::up_args::Up;
 use crate::cli::shared::{CliError, GlobalArgs, kept_data, out, target};
 use crate::client::registry::stopped::{Ports, StartOptions, State, StoppedCluster};
-use crate::client::registry::{self, checksums};
+use crate::client::registry::{self, Purpose, checksums};
 use crate::external::launch::Launch;
 use crate::external::processes::stored_engine;
 use crate::hosts::tasks::layout::ClusterLayout;
@@ -66,6 +66,7 @@ pub(crate) async fn run(
 
     let _turn = turn::wait_for(&name, global).await?;
     let running = target::find_again(&name)?;
+    refuse_cluster_of_owner(&running)?;
     refuse_unsafe_cluster(&running).await?;
     if grace.is_some() {
         refuse_grace(&running).await?;
@@ -132,6 +133,23 @@ async fn active_faults(running: &RunningCluster) -> Vec<String> {
         }
     }
     names
+}
+
+/// No process would watch the owner of a stopped cluster, so its data would stay for good.
+fn refuse_cluster_of_owner(running: &RunningCluster) -> Result<(), CliError> {
+    let Purpose::Owner { pid } = running.state.purpose else {
+        return Ok(());
+    };
+
+    let name = &running.state.name;
+    let command = |command| CommandLine::new(command).in_cluster(unless_default(name));
+    let (stop, start) = (command("stop").arg("all"), command("start"));
+    let down = CommandLine::new("down").operand(name);
+
+    let message = format!("cluster {name} was not stopped: it must run to end with process {pid}");
+    Err(CliError::new(ErrorCode::Unsupported, message).hint(format!(
+        "to stop its nodes: {stop}; to start them again: {start}; to end it now: {down}"
+    )))
 }
 
 /// Fails if the cluster lacks a rule of Raft. If it does not answer, [`keep`] reports that.

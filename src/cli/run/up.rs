@@ -16,7 +16,7 @@ use crate::base::event::event_text::Lang;
 use crate::base::notes;
 use crate::base::secrets::{password_of, with_password};
 use crate::cli::run::up_log::UpLog;
-use crate::cli::run::{background_log, stop};
+use crate::cli::run::{background_log, owner, stop};
 use crate::cli::shared::boot_errors::CONTROL_SERVER;
 use crate::cli::shared::command_line::CommandLine;
 use crate::cli::shared::notices::{announce_servers, notify};
@@ -29,7 +29,7 @@ use crate::model::wire::subject::StoreUnderTest;
 use crate::trials::harness::temporary_cluster::TemporaryCluster;
 
 use crate::client::registry::stopped::{self, StartOptions};
-use crate::client::registry::{self, StateFile, StateFileLock};
+use crate::client::registry::{self, Purpose, StateFile, StateFileLock};
 use crate::external::launch::Launch;
 use crate::front::views::lines::EventFormatter;
 use crate::front::views::table::describe_sites;
@@ -38,6 +38,7 @@ use crate::hosts::cluster::boot::{self};
 use crate::hosts::cluster::host::NodeHost;
 use crate::model::wire::control::NodeAddress;
 use crate::os::inherited;
+use crate::os::process::Owner;
 
 pub(crate) const CLIENTS_REACH: &str = "clients of the proxy reach this server";
 
@@ -50,8 +51,17 @@ const MAINTENANCE_INTERVAL: Duration = Duration::from_secs(1);
 
 pub(crate) async fn run(up: &Up, global: &GlobalArgs) -> Result<(), CliError> {
     let shutdown = ShutdownSignal::new()?;
+    let owner = owner::find(up)?;
     up.warn(global);
-    let mut launch = up.recorded_launch(global)?;
+    let mut launch = owner::read_launch(owner.as_ref(), || up.recorded_launch(global))?;
+
+    let name_lock = match &owner {
+        Some(owner) => owner::claim_name(owner, global)?,
+        None => claim_ordinary_name(global)?,
+    };
+    let global = &up.for_hints(name_lock.name(), global);
+    name_lock.name().clone_into(&mut launch.options.name);
+
     announce_servers(&launch, CLIENTS_REACH);
     if super::detach::is_in_background() {
         inherited::close_descriptors(&named_descriptors(up, &launch));
@@ -70,10 +80,18 @@ pub(crate) async fn run(up: &Up, global: &GlobalArgs) -> Result<(), CliError> {
         earlier_control_port: earlier_ports.control.or(preferred_port),
         options: stop::start_options(up, &launch),
         is_of_record: up.of_record,
+        name_lock,
+        owner,
     };
     let rules = launch.options.access.clone();
     let host = Box::pin(launch.boot(notify).err_into());
     serve(global, address, rules, lines, shutdown, origin, host).await
+}
+
+fn claim_ordinary_name(global: &GlobalArgs) -> Result<StateFileLock, CliError> {
+    let name = global.cluster.clone().unwrap_or_default();
+
+    Ok(registry::claim_name(&name, Purpose::Ordinary)?)
 }
 
 fn named_descriptors(up: &Up, launch: &Launch) -> inherited::Named {
@@ -89,13 +107,27 @@ fn named_descriptors(up: &Up, launch: &Launch) -> inherited::Named {
 }
 
 /// Where a cluster comes from.
-#[derive(Default)]
 pub(crate) struct Origin {
+    name_lock: StateFileLock,
+    owner: Option<Owner>,
     /// With these, `cluster start` can bring it back after `cluster stop`.
     options: Option<StartOptions>,
     /// Whether it continues a stopped cluster. Otherwise the one with its name gets another.
     is_of_record: bool,
     earlier_control_port: Option<u16>,
+}
+
+impl Origin {
+    /// Reserves the name of a cluster that `start` cannot bring back.
+    pub(crate) fn without_options(global: &GlobalArgs) -> Result<Origin, CliError> {
+        Ok(Origin {
+            name_lock: claim_ordinary_name(global)?,
+            owner: None,
+            options: None,
+            is_of_record: false,
+            earlier_control_port: None,
+        })
+    }
 }
 
 /// Boots a host, and serves it at `address` under the cluster's name until it is to stop.
@@ -111,16 +143,20 @@ pub(crate) async fn serve(
     if shutdown.is_received() {
         return Ok(());
     }
-    let mut name_lock = registry::claim_name(&global.cluster.clone().unwrap_or_default())?;
+    let (mut name_lock, owner) = (origin.name_lock, origin.owner.as_ref());
+
     // All ports are bound before a node starts, so that a taken port leaves nothing behind.
     let port = boot::reserve_preferring(address, origin.earlier_control_port, CONTROL_SERVER)?;
     let cluster = tokio::select! {
-    booted = host => booted?,
-    () = shutdown.wait() => return Ok(()),
+        booted = host => booted?,
+        () = shutdown.wait() => return Ok(()),
+        owner = owner::ended(owner) => return Err(owner::ended_early(owner)),
     };
 
     if !origin.is_of_record {
-        kept_data::take_name(name_lock.name(), origin.options.as_ref())?;
+        // The record of a stopped cluster would outlive the owner, so its cluster continues none.
+        let options = origin.options.as_ref().filter(|_| owner.is_none());
+        kept_data::take_name(name_lock.name(), options)?;
     }
     name_lock.set_options(origin.options);
 
@@ -140,13 +176,19 @@ pub(crate) async fn serve(
     publish(&name_lock, &state, served.host())?;
 
     let mut printer = UpLog::new(served.host(), &state, lines, global);
-    let shown = tokio::select! {
-        shown = print_runs(&mut printer, global, &mut served, &down, &mut shutdown) => shown,
+    let (shown, is_orphan) = tokio::select! {
+        shown = print_runs(&mut printer, global, &mut served, &down, &mut shutdown) => (shown, false),
+        _ = owner::ended(owner) => (Ok(()), true),
         never = maintain_files(&name_lock, &state) => match never {},
     };
 
-    shutdown.exit_on_next_signal();
-    served.host().stop().await;
+    if is_orphan {
+        // The signal that has ended the owner may reach us too, and must not interrupt the clean-up.
+        served.host().discard_within(owner::GRACE).await;
+    } else {
+        shutdown.exit_on_next_signal();
+        served.host().stop().await;
+    }
     let last = shown.and_then(|()| printer.print_news());
     served.stop_server().await;
     last
@@ -221,6 +263,8 @@ async fn print_events(
 pub(crate) struct WithControl<'a, T> {
     #[serde(flatten)]
     object: T,
+    /// The name of the cluster.
+    cluster: &'a str,
     control: &'a str,
     pid: u32,
 }
@@ -229,6 +273,7 @@ impl<'a, T> WithControl<'a, T> {
     pub(crate) fn new(object: T, state: &'a StateFile) -> WithControl<'a, T> {
         WithControl {
             object,
+            cluster: &state.name,
             control: &state.control,
             pid: state.pid,
         }

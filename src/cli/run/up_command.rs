@@ -13,7 +13,7 @@ use crate::cli::shared::serving::ControlPort;
 use crate::cli::shared::temporary_cluster::{claim_unique_name, reserve_control_port};
 use crate::cli::shared::up_args::Up;
 use crate::cli::shared::{CliError, GlobalArgs, kept_data, out, output_file};
-use crate::client::registry;
+use crate::client::registry::{self, Purpose};
 use crate::external::points::login;
 use crate::front::page;
 use crate::front::views::log_lines::LogStyle;
@@ -43,13 +43,13 @@ pub(crate) async fn run(up: &Up, global: &GlobalArgs) -> Result<(), CliError> {
     up.announce_stopped_time(&launch, global)?;
 
     let name_lock = match global.typed_cluster() {
-        Some(name) => registry::claim_name(name)?.into(),
-        None => claim_unique_name()?,
+        Some(name) => registry::claim_name(name, Purpose::Command)?,
+        None => claim_unique_name(Purpose::Command)?,
     };
     let down = CancellationToken::new();
     let port = ControlPort::open(reserve_control_port()?, None)?;
     let mut cluster = tokio::select! {
-        cluster = TemporaryCluster::boot_named(launch.clone(), name_lock, &port, down.clone()) => cluster?,
+        cluster = TemporaryCluster::boot_named(launch.clone(), name_lock.into(), &port, down.clone()) => cluster?,
         code = signals.exit_code() => return Err(CliError::silent(code)),
     };
     // The port must close when the server stops.

@@ -58,6 +58,14 @@ impl GlobalArgs {
         self.cluster.as_ref().map(ClusterName::as_str)
     }
 
+    /// Returns these options with the name of a cluster that has chosen it itself.
+    pub(crate) fn naming(&self, name: &str) -> GlobalArgs {
+        GlobalArgs {
+            cluster: name.parse().ok(),
+            ..self.clone()
+        }
+    }
+
     pub(crate) fn new_cluster_name(&self) -> String {
         self.cluster.clone().unwrap_or_default().as_str().to_owned()
     }

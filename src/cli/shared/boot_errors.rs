@@ -47,11 +47,12 @@ fn or_other_directory() -> String {
 /// Says how to free the name of a running cluster. If it has no data directory, `stop` would make one, which the next
 /// `up` leaves behind.
 pub(crate) fn end_other_cluster(name: &str) -> String {
-    let lacks_directory = registry::find(name.parse().ok().as_ref()).is_ok_and(|state| {
-        registry::start_options(&state).is_none_or(|options| options.data_dir.is_none())
+    let needs_down = registry::find(name.parse().ok().as_ref()).is_ok_and(|state| {
+        let options = registry::start_options(&state);
+        state.purpose.has_owner() || options.is_none_or(|options| options.data_dir.is_none())
     });
 
-    if lacks_directory {
+    if needs_down {
         let down = CommandLine::new("down").operand(name);
         format!("remove that one, with its data: {down}")
     } else {
@@ -65,8 +66,9 @@ impl From<RegistryError> for CliError {
         let message = error.to_string();
         match error {
             RegistryError::Running { name, .. } => {
-                let running = registry::list().unwrap_or_default();
-                let needs_name = running.len() > 1 || unless_default(&name).is_some();
+                let running = registry::list_all().unwrap_or_default();
+                let is_meant = registry::find(None).is_ok_and(|state| state.name == name);
+                let needs_name = !is_meant || unless_default(&name).is_some();
                 let revive = CommandLine::new("start").in_cluster(needs_name.then_some(&name));
 
                 let mut names = (2..).map(|number| format!("{name}-{number}"));

@@ -61,6 +61,7 @@ impl TemporaryCluster {
         let listener = port.listener.try_clone().and_then(TcpListener::from_std);
         let listener = listener.map_err(cannot_serve)?;
         let info = cluster.info();
+        let purpose = name_lock.as_deref().map(StateFileLock::purpose);
         let state = StateFile {
             name: info.name,
             pid: info.pid,
@@ -74,6 +75,7 @@ impl TemporaryCluster {
             started_at: info.started_at,
             nodes: nodes_with_password(&*cluster),
             log,
+            purpose: purpose.unwrap_or_default(),
         };
         let control = ControlClient::new(&state.control, &state.token)
             .map_err(|error| StartError::system("cannot start a client", &error))?;

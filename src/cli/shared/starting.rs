@@ -6,15 +6,19 @@
 
 use std::time::{Duration, SystemTime};
 
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout};
 use tracing::debug;
 
+use crate::cli::shared::time_watch::IN_LESSON;
 use crate::cli::shared::{GlobalArgs, target};
-use crate::client::registry::{self, FindError, StateFile};
+use crate::client::registry::{self, FindError, Purpose, StateFile};
 use crate::model::wire::control::ClusterStatus;
 use crate::trials::harness::cluster_observation::ClusterObservation;
 
 const START_TIMEOUT: Duration = Duration::from_millis(500);
+
+/// An open lesson must not get the command that follows `cluster up &`. Its students hardly notice this wait.
+const LESSON_DELAY: Duration = Duration::from_millis(100);
 
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
@@ -33,9 +37,16 @@ pub(crate) async fn await_cluster(global: &GlobalArgs) {
 
 /// Returns `None` if waiting does not help, for example because several clusters run.
 async fn await_state_file(global: &GlobalArgs) -> Option<StateFile> {
+    let began = Instant::now();
+    let may_mean_another = global.cluster.is_none() && std::env::var_os(IN_LESSON).is_none();
+    let is_too_early = |state: &StateFile| {
+        may_mean_another && state.purpose == Purpose::Lesson && began.elapsed() < LESSON_DELAY
+    };
+
     loop {
         match registry::find(global.cluster.as_ref()) {
             Err(FindError::NotRunning { .. }) => sleep(POLL_INTERVAL).await,
+            Ok(state) if is_too_early(&state) => sleep(POLL_INTERVAL).await,
             found => return found.ok(),
         }
     }

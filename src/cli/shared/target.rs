@@ -51,13 +51,14 @@ pub(crate) struct RunningCluster {
     pub(crate) control: ControlClient,
 }
 
-/// Finds the running cluster that `global` names, or the only one.
+/// Finds the running cluster that `global` names, or the one that a command without a name means.
 pub(crate) fn find_running(global: &GlobalArgs) -> Result<RunningCluster, CliError> {
     let state = registry::find(global.cluster.as_ref()).map_err(not_found)?;
     connect(state)
 }
 
-/// Finds the stopped cluster that `global` names, or else the only one with a name of the user's, if none runs.
+/// Finds the stopped cluster that `global` names, or else the only one with a name of the user's, if none of
+/// the user's own runs.
 pub(crate) fn find_stopped(global: &GlobalArgs) -> Option<StoppedCluster> {
     let mut stopped = stopped::list();
 
@@ -131,9 +132,7 @@ fn not_found(error: FindError) -> CliError {
 
     match error {
         FindError::Directory(error) => error.into(),
-        FindError::NotRunning { name: None, .. } => {
-            CliError::no_cluster("no cluster is running").hint("start one: cluster up --nodes 3")
-        }
+        FindError::NotRunning { name: None, others } => none_without_name(&others),
         FindError::NotRunning {
             name: Some(name),
             others,
@@ -165,6 +164,27 @@ fn not_found(error: FindError) -> CliError {
             ))
         }
     }
+}
+
+/// `of_tests` are the running clusters, each of which needs its name.
+fn none_without_name(of_tests: &[String]) -> CliError {
+    const START_ONE: &str = "start one: cluster up --nodes 3";
+
+    let (message, way_to_test) = match of_tests {
+        [] => return CliError::no_cluster("no cluster is running").hint(START_ONE),
+        [name] => (
+            format!("no cluster is running, except {name}, which belongs to a test"),
+            format!("or name that one: {}", shell::option("cluster", name)),
+        ),
+        several => (
+            format!(
+                "no cluster is running, except {} that belong to tests",
+                several.len()
+            ),
+            "or find the name for --cluster: cluster ls".to_owned(),
+        ),
+    };
+    CliError::no_cluster(message).hint(format!("{START_ONE}; {way_to_test}"))
 }
 
 impl RunningCluster {

@@ -16,7 +16,7 @@ use crate::cli::shared::boot_errors::CONTROL_SERVER;
 use crate::cli::shared::notices::{self, notify};
 use crate::cli::shared::serving::{ControlPort, publish};
 use crate::cli::shared::{CliError, GlobalArgs, no_election};
-use crate::client::registry::{self, StateFileLock};
+use crate::client::registry::{self, Purpose, StateFileLock};
 use crate::external::launch::{Launch, Nodes};
 use crate::external::processes::EngineSpec;
 use crate::hosts::cluster::boot::{self, random_seed};
@@ -84,10 +84,10 @@ pub(crate) fn recorder(options: &ClusterOptions, is_drawn: bool) -> Option<Recor
 }
 
 /// Reserves a name that no other cluster has.
-pub(crate) fn claim_unique_name() -> Result<Arc<StateFileLock>, StartError> {
+pub(crate) fn claim_unique_name(purpose: Purpose) -> Result<StateFileLock, StartError> {
     let name = format!("run-{:012x}", random_seed()? >> 16);
     let name = name.parse().expect("letters, digits and a hyphen");
-    Ok(registry::claim_name(&name)?.into())
+    Ok(registry::claim_name(&name, purpose)?)
 }
 
 pub(crate) fn reserve_control_port() -> Result<ReservedPort, StartError> {
@@ -107,7 +107,9 @@ impl TemporaryCluster {
         down: CancellationToken,
     ) -> Result<Self, StartError> {
         let port = ControlPort::open(reserve_control_port()?, None)?;
-        TemporaryCluster::boot_named(launch, claim_unique_name()?, &port, down).await
+        let name_lock = claim_unique_name(Purpose::Checker)?;
+
+        TemporaryCluster::boot_named(launch, name_lock.into(), &port, down).await
     }
 
     /// Boots a cluster that other commands find under the reserved name. `down` is cancelled when `cluster down` stops it.

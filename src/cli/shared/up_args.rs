@@ -30,6 +30,7 @@ use crate::hosts::tasks::layout::ClusterLayout;
 use crate::model::recording::Recorder;
 
 const DEFAULT_PORT: u16 = 4001;
+const DEFAULT_CONTROL_PORT: u16 = 4000;
 
 /// The most nodes that elect a leader in `raft` within a few seconds, on 2 cores and with the default timeouts.
 const LARGEST_RAFT_CLUSTER: usize = 50;
@@ -91,6 +92,7 @@ For all options: cluster up --help")]
   cluster up --compose compose.yml     the services of a Compose file, without Docker
   cluster up --env DATABASE_URL        a proxy for your own server, for manual fault injection
   cluster up --raft -- pytest tests/   runs on free ports until pytest exits
+  cluster up -d --owner 4242 --json    for a test: ends when process 4242 does
   cluster up -d                        in the background; stop it with: cluster down")]
 #[command(mut_args(with_needs))]
 #[command(mut_arg("engine", |arg| arg.conflicts_with_all(BUILT_IN_ONLY)))]
@@ -112,9 +114,11 @@ pub(crate) struct Up {
     /// The other nodes use consecutive ports. With 0, every node uses an arbitrary free port.
     #[arg(long, value_name = "PORT")]
     port: Option<u16>,
-    /// Port of the control server that other commands connect to (0: any free port)
-    #[arg(long, value_name = "PORT", default_value_t = 4000)]
-    pub(crate) control_port: u16,
+    /// Port of the control server that other commands connect to (0: any free port) [default: 4000]
+    ///
+    /// With --port 0, a free port replaces the default one if that is taken.
+    #[arg(long, value_name = "PORT")]
+    control_port: Option<u16>,
     /// Use any free port in place of one that is taken
     #[arg(long)]
     port_fallback: bool,
@@ -161,6 +165,12 @@ pub(crate) struct Up {
     /// variable or a recipe names, as in /dev/fd/3 or --exec './node.sh 3>&3'.
     #[arg(short, long, alias = "wait", overrides_with = "detach")]
     pub(crate) detach: bool,
+    /// End the cluster within two seconds of this process, and remove what `cluster down` would
+    ///
+    /// The cluster takes free ports and a unique name, unless they are given. Other commands reach it only by that
+    /// name, which --json prints in the field `cluster`.
+    #[arg(long, value_name = "PID", conflicts_with = "command", value_parser = clap::value_parser!(u32).range(1..=i64::from(i32::MAX)))]
+    pub(crate) owner: Option<u32>,
     /// Save the recording as an HTML page when COMMAND exits
     #[arg(long, value_name = "FILE", requires = "command", value_hint = clap::ValueHint::FilePath)]
     pub(crate) html: Option<PathBuf>,
@@ -190,11 +200,30 @@ pub(crate) fn host(text: &str) -> Result<IpAddr, String> {
 
 impl Up {
     fn port(&self) -> u16 {
-        self.port.unwrap_or(if self.command.is_empty() {
-            DEFAULT_PORT
-        } else {
+        self.port
+            .unwrap_or(if self.is_for_test() { 0 } else { DEFAULT_PORT })
+    }
+
+    fn control_port(&self) -> u16 {
+        let default = if self.is_for_test() {
             0
-        })
+        } else {
+            DEFAULT_CONTROL_PORT
+        };
+        self.control_port.unwrap_or(default)
+    }
+
+    /// Such a cluster leaves the default ports to the user's own.
+    fn is_for_test(&self) -> bool {
+        self.owner.is_some() || !self.command.is_empty()
+    }
+
+    /// Returns the options with which a hint reaches this cluster, once it has the name `name`.
+    pub(crate) fn for_hints(&self, name: &str, global: &GlobalArgs) -> GlobalArgs {
+        match self.owner {
+            Some(_) => global.naming(name),
+            None => global.clone(),
+        }
     }
 
     /// Returns the number of nodes, if a flag gives it.
@@ -321,12 +350,13 @@ impl Up {
 
     /// Returns the address of the control server, and the port to try first if any will do.
     pub(crate) fn control_address(&self) -> (SocketAddr, Option<u16>) {
-        let host = self.control_host();
+        let (host, port) = (self.control_host(), self.control_port());
+        let wants_free_ports = self.port() == 0 && self.control_port.is_none();
 
-        if self.port_fallback {
-            (SocketAddr::new(host, 0), Some(self.control_port))
+        if self.port_fallback || wants_free_ports {
+            (SocketAddr::new(host, 0), Some(port))
         } else {
-            (SocketAddr::new(host, self.control_port), None)
+            (SocketAddr::new(host, port), None)
         }
     }
 
@@ -461,12 +491,8 @@ impl Up {
                 65536 - nodes
             )));
         }
-        let control = u32::from(self.control_port);
-        if self.command.is_empty()
-            && self.port() != 0
-            && control != 0
-            && (self.port().into()..=last).contains(&control)
-        {
+        let control = u32::from(self.control_port());
+        if self.port() != 0 && control != 0 && (self.port().into()..=last).contains(&control) {
             return Err(CliError::usage(format!(
                 "port {control} is needed by a node, so the control server cannot use it"
             ))
@@ -593,7 +619,7 @@ impl Up {
     pub(crate) fn on_free_ports(self) -> Up {
         Up {
             port: self.port.or(Some(0)),
-            control_port: 0,
+            control_port: Some(0),
             ..self
         }
     }
@@ -642,5 +668,35 @@ pub(crate) fn warn_about_network(global: &GlobalArgs, host: IpAddr) {
             listening_on(host)
         );
         out::note(global, &text);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::cli::shared::up_option::of_words;
+
+    #[test]
+    fn default_control_port_gives_way_only_beside_free_ports() {
+        for (flags, required, preferred) in [
+            ("--nodes=3", 4000, None),
+            ("--port=4201", 4000, None),
+            ("--port=0", 0, Some(4000)),
+            ("--port=0 --control-port=4000", 4000, None),
+            ("--owner=1", 0, Some(0)),
+            ("--owner=1 --port=4201", 0, None),
+            ("--owner=1 --control-port=4200", 4200, None),
+        ] {
+            let words = Vec::from_iter(flags.split(' ').map(Into::into));
+            let Ok(up) = of_words(&words) else {
+                panic!("{flags}");
+            };
+
+            let (address, first_try) = up.control_address();
+            assert_eq!(
+                (address.port(), first_try),
+                (required, preferred),
+                "{flags}"
+            );
+        }
     }
 }

@@ -24,7 +24,8 @@ struct Flags {
 }
 
 /// The flags of `up` that no temporary cluster uses.
-const UNUSED: [&str; 10] = [
+const UNUSED: [&str; 11] = [
+    "owner",
     "control-port",
     "control-host",
     "detach",
@@ -207,6 +208,9 @@ pub(crate) fn lasting_flags(given: &ArgMatches) -> Vec<OsString> {
             "time" | "seed" => {}
             // The disks hold these logs, and what has become of them.
             "logs" => {}
+            // A backup of `restart` outlives the owner, and has the ports that the owner has implied.
+            "owner" if given.contains_id("port") => {}
+            "owner" => flags.push("--port=0".into()),
             "build" | "last_build" => flags.push("--last-build".into()),
             _ if arg.get_action().takes_values() => {
                 for value in given.get_raw(id).into_iter().flatten() {

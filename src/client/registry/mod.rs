@@ -5,12 +5,15 @@
 //! State files contain the address that receives the user's data, and the token that allows changes. They are therefore
 //! read and written only in a directory that no other user can enter (`private`).
 //!
+//! A cluster of a lesson or of a test is never in the way of the user's own (`purpose`).
+//!
 //! A command waits up to 500 ms for a cluster that is still starting, as after `cluster up &`. `ls`, `down` and `start`
 //! do not wait.
 
 pub(crate) mod checksums;
 mod own_files;
 mod private;
+mod purpose;
 mod records;
 pub(crate) mod stopped;
 
@@ -18,6 +21,7 @@ use std::fs::{File, Metadata, TryLockError};
 use std::io;
 use std::os::unix::fs::{FileExt, MetadataExt};
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
@@ -25,8 +29,10 @@ use crate::base::debug_log::OrLog;
 use crate::base::sync::Mutex;
 pub(crate) use crate::client::registry::private::UnsafeReason;
 use crate::client::registry::private::{OpenError, PrivateDirectory};
+pub(crate) use crate::client::registry::purpose::Purpose;
 use crate::client::registry::stopped::StartOptions;
 use crate::model::wire::control::NodeAddress;
+use crate::os::process::Guardian;
 
 /// The name of a cluster: 1 to 64 letters, digits, `-` and `_`.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -78,6 +84,8 @@ pub struct StateFile {
     pub nodes: Vec<NodeAddress>,
     /// The file that receives the output, if the cluster runs in the background.
     pub log: Option<PathBuf>,
+    #[serde(default)]
+    pub purpose: Purpose,
 }
 
 /// All fields of a state file.
@@ -126,7 +134,7 @@ pub(crate) enum RegistryError {
 pub(crate) enum FindError {
     /// State files cannot be trusted in any directory.
     Directory(RegistryError),
-    /// No cluster runs, or none with that name.
+    /// No cluster has that name. Without a name, none runs that a command may mean.
     NotRunning {
         name: Option<String>,
         /// The clusters that do run.
@@ -140,6 +148,7 @@ pub(crate) enum FindError {
 #[derive(Debug)]
 pub(crate) struct StateFileLock {
     name: String,
+    purpose: Purpose,
     options: Option<StartOptions>,
     claim: Mutex<Claim>,
 }
@@ -198,6 +207,10 @@ impl Claim {
 impl StateFileLock {
     pub(crate) fn name(&self) -> &str {
         &self.name
+    }
+
+    pub(crate) fn purpose(&self) -> Purpose {
+        self.purpose
     }
 
     /// Lets the state file say how to start this cluster again.
@@ -259,24 +272,29 @@ impl Drop for StateFileLock {
         let claim = self.claim.lock();
 
         // Otherwise the files with these names belong to another cluster.
-        if claim.is_in_place(&self.name) {
-            // The next reader recognises remaining files as leftovers.
-            claim
-                .directory
-                .remove(&self.file("json"))
-                .or_log("remove a file of the registry");
-            claim
-                .directory
-                .remove(&self.file("lock"))
-                .or_log("remove a file of the registry");
+        if !claim.is_in_place(&self.name) {
+            return;
+        }
+
+        // `down` removes the log of a cluster, and nobody types that after the end of an owner.
+        let log = self.purpose.has_owner().then_some("log");
+
+        // The next reader recognises remaining files as leftovers.
+        for extension in log.into_iter().chain(["json", "lock"]) {
+            let removed = claim.directory.remove(&self.file(extension));
+            removed.or_log("remove a file of the registry");
         }
     }
 }
 
 /// Reserves `name`, unless a running cluster has it.
-pub(crate) fn claim_name(name: &ClusterName) -> Result<StateFileLock, RegistryError> {
+pub(crate) fn claim_name(
+    name: &ClusterName,
+    purpose: Purpose,
+) -> Result<StateFileLock, RegistryError> {
     Ok(StateFileLock {
         name: name.as_str().to_owned(),
+        purpose,
         options: None,
         claim: Mutex::new(Claim::new(name.as_str())?),
     })
@@ -315,27 +333,48 @@ impl Drop for Turn {
 
 /// The log of a process that starts in the background. It has a temporary name until that process has reserved its
 /// cluster's name, because a running cluster with that name may still be writing its own log.
-#[derive(Debug)]
 pub(crate) struct NewLog {
     directory: PrivateDirectory,
     name: String,
     /// The file name after [`StateFileLock::adopt_log`].
     adopted: String,
     file: File,
+    _guardian: Option<Arc<Guardian>>,
 }
 
 impl NewLog {
     /// Creates an empty log for the cluster `name`.
     pub(crate) fn create(name: &ClusterName) -> Result<NewLog, RegistryError> {
+        NewLog::create_in(own_directory()?, name, None)
+    }
+
+    /// Like [`create`](Self::create), but a log that was not adopted ends with this process, even after SIGKILL.
+    pub(crate) fn create_guarded(name: &ClusterName) -> Result<NewLog, RegistryError> {
         let directory = own_directory()?;
+        let guardian = Guardian::start_in(directory.path().to_owned());
+        let guardian = guardian.map_err(|source| directory.cannot_write(name.as_str(), source))?;
+
+        NewLog::create_in(directory, name, Some(guardian))
+    }
+
+    fn create_in(
+        directory: PrivateDirectory,
+        name: &ClusterName,
+        guardian: Option<Arc<Guardian>>,
+    ) -> Result<NewLog, RegistryError> {
         let adopted = format!("{}.log", name.as_str());
         let name = format!("{adopted}.{}", std::process::id());
+        if let Some(guardian) = &guardian {
+            guardian.remove_at_end(&name);
+        }
+
         match directory.create(&name) {
             Ok(file) => Ok(NewLog {
                 directory,
                 name,
                 adopted,
                 file,
+                _guardian: guardian,
             }),
             Err(source) => Err(directory.cannot_write(&name, source)),
         }
@@ -399,8 +438,16 @@ pub(crate) fn directory() -> Result<PathBuf, RegistryError> {
     Ok(own_directory()?.path().to_owned())
 }
 
-/// Returns all running clusters, sorted by name.
+/// Returns the user's own running clusters, without those of lessons and tests.
 pub(crate) fn list() -> Result<Vec<StateFile>, RegistryError> {
+    let mut running = list_all()?;
+    running.retain(purpose::is_users_own);
+
+    Ok(running)
+}
+
+/// Returns all running clusters, sorted by name.
+pub(crate) fn list_all() -> Result<Vec<StateFile>, RegistryError> {
     let mut running: Vec<StateFile> = Vec::new();
     for directory in directories()? {
         let names = directory.names();
@@ -413,27 +460,28 @@ pub(crate) fn list() -> Result<Vec<StateFile>, RegistryError> {
 
 /// Whether the cluster that wrote `state` still runs. Another cluster with the same name does not count.
 pub(crate) fn is_running(state: &StateFile) -> bool {
-    let running = list().unwrap_or_default();
+    let running = list_all().unwrap_or_default();
     running.iter().any(|other| other.nonce == state.nonce)
 }
 
-/// Returns the running cluster `name`, or without a name the only one that runs.
+/// Returns the running cluster `name`, or else the one that a command without a name means.
 pub(crate) fn find(name: Option<&ClusterName>) -> Result<StateFile, FindError> {
-    let mut states = list().map_err(FindError::Directory)?;
-    let names = states.iter().map(|state| state.name.clone()).collect();
-    match name {
-        Some(name) => states
-            .into_iter()
-            .find(|state| state.name == name.as_str())
-            .ok_or_else(|| FindError::NotRunning {
-                name: Some(name.as_str().to_owned()),
-                others: names,
-            }),
-        None if states.len() > 1 => Err(FindError::Several(names)),
-        None => states.pop().ok_or(FindError::NotRunning {
-            name: None,
-            others: Vec::new(),
+    let running = list_all().map_err(FindError::Directory)?;
+    let meant = match name {
+        Some(name) => Vec::from_iter(running.iter().find(|state| state.name == name.as_str())),
+        None => purpose::meant_without_name(&running),
+    };
+
+    match meant.as_slice() {
+        [state] => Ok((*state).clone()),
+        [] => Err(FindError::NotRunning {
+            name: name.map(|name| name.as_str().to_owned()),
+            others: running.iter().map(|state| state.name.clone()).collect(),
         }),
+        several => {
+            let names = several.iter().map(|state| state.name.clone());
+            Err(FindError::Several(names.collect()))
+        }
     }
 }
 

@@ -96,7 +96,7 @@ impl Records {
 
     /// Returns `NAME-ENDING`, or `NAME-ENDING-2` if a stopped or running cluster has that name, and so on.
     pub(super) fn unused_name(&self, name: &str, ending: &str) -> String {
-        let running = super::list().unwrap_or_default();
+        let running = super::list_all().unwrap_or_default();
         let is_used = |name: &str| {
             self.by_name.contains_key(name) || running.iter().any(|state| state.name == name)
         };

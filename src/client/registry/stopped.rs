@@ -377,7 +377,7 @@ pub(crate) fn find(name: &str) -> Option<StoppedCluster> {
 pub(crate) fn list() -> Vec<StoppedCluster> {
     let mut stopped = all();
 
-    for running in super::list().unwrap_or_default() {
+    for running in super::list_all().unwrap_or_default() {
         stopped.remove(&running.name);
     }
     stopped.into_values().collect()

@@ -655,10 +655,10 @@ impl ProcessControl for ProcessHost {
         })
     }
 
-    fn stop_quickly(&self) -> BoxFuture<'_, ()> {
+    fn stop_quickly(&self, grace: Duration) -> BoxFuture<'_, ()> {
         boxed(async move {
             let grace = if self.keeps_data {
-                STOP_GRACE
+                grace
             } else {
                 Duration::ZERO
             };

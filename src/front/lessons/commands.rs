@@ -8,7 +8,7 @@ use serde_json::Value as Json;
 use crate::base::shell::CommandLine;
 use crate::base::text::{clean_lines, format_duration, name_of};
 use crate::base::value::Value;
-use crate::client::registry;
+use crate::client::registry::{self, FindError};
 use crate::hosts::cluster::host::NodeHost;
 use crate::model::faults::target::Target;
 use crate::model::plan::Micros;
@@ -70,12 +70,17 @@ pub(super) fn next_step() -> CommandLine {
     time(&TimeAction::Step(None))
 }
 
-/// Returns the name that a command needs for the cluster of `host`; none if no other cluster runs.
+/// Returns the name that a command needs for the cluster of `host`; none if a command without a name reaches it.
 pub(crate) fn name_among_others(host: &dyn NodeHost) -> Option<String> {
     let name = host.info().name;
-    let has_others = registry::list().is_ok_and(|all| all.iter().any(|other| other.name != name));
+    let needs_name = match registry::find(None) {
+        Ok(meant) => meant.name != name,
+        Err(FindError::NotRunning { others, .. }) => others.contains(&name),
+        Err(FindError::Several(_)) => true,
+        Err(FindError::Directory(_)) => false,
+    };
 
-    has_others.then_some(name)
+    needs_name.then_some(name)
 }
 
 /// Returns the command that shows whether a condition holds.

@@ -1,6 +1,7 @@
 //! The seam between a cluster and whatever runs its nodes: tasks, processes, or someone else.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use crate::base::task::{BoxFuture, boxed};
 use crate::base::types::{NodeId, Term};
@@ -19,6 +20,7 @@ use crate::model::wire::subject::StoreUnderTest;
 use crate::model::wire::subject::Subject;
 use crate::model::wire::time::{TimeReport, TimeRequest, TimeState};
 use crate::model::wire::triggers::Protocol;
+use crate::os::process::STOP_GRACE;
 use crate::stores::StoreClients;
 
 /// What ends `time step --until`.
@@ -242,8 +244,13 @@ impl dyn NodeHost {
 
     /// Stops a cluster that is no longer needed, as quickly as its host can.
     pub(crate) async fn discard(&self) {
+        self.discard_within(STOP_GRACE).await;
+    }
+
+    /// Like [`discard`](Self::discard). Processes whose data stays get the time `grace` to save it.
+    pub(crate) async fn discard_within(&self, grace: Duration) {
         match self.process_control() {
-            Some(processes) => processes.stop_quickly().await,
+            Some(processes) => processes.stop_quickly(grace).await,
             None => self.stop().await,
         }
     }

@@ -35,8 +35,9 @@ pub(crate) trait ProcessControl: Sync {
         grace: Duration,
     ) -> BoxFuture<'a, Result<bool, HostError>>;
 
-    /// Stops the cluster, and kills the processes at once if that loses nothing and leaves nothing behind.
-    fn stop_quickly(&self) -> BoxFuture<'_, ()>;
+    /// Stops the cluster, and kills the processes at once if that loses nothing and leaves nothing behind. Otherwise
+    /// they get the time `grace`.
+    fn stop_quickly(&self, grace: Duration) -> BoxFuture<'_, ()>;
 }
 
 /// Manages the services of a Compose project. Every method of a host that takes a node also takes a service.

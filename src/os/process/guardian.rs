@@ -78,7 +78,7 @@ impl Guardian {
         let random = getrandom::u64().map_err(|error| io::Error::other(error.to_string()))?;
         let name = format!("cluster-{random:016x}");
         // The order comes first, so that the directory is never unguarded.
-        self.shell.order("remove", &name);
+        self.remove_at_end(&name);
         let path = self.parent.join(name);
         DirBuilder::new()
             .mode(0o700)
@@ -92,6 +92,11 @@ impl Guardian {
             })?;
         guarded.directories.push(path.clone());
         Ok(path)
+    }
+
+    /// Removes the entry `name` of the parent directory at the end, if it exists then. The name must be one plain word.
+    pub(crate) fn remove_at_end(&self, name: &str) {
+        self.shell.order("remove", name);
     }
 
     /// Lets one of the temporary directories outlive this process.

@@ -16,6 +16,7 @@
 
 mod guardian;
 mod output;
+mod owner;
 mod running;
 mod shared_memory;
 mod supervised;
@@ -40,6 +41,7 @@ use crate::os::signal_names;
 
 pub(crate) use guardian::Guardian;
 pub(crate) use output::{ErrorLine, OutputLog};
+pub(crate) use owner::Owner;
 pub(crate) use running::{RunningProcess, is_suspended};
 pub(crate) use shared_memory::left_behind;
 pub(crate) use supervised::Process;

@@ -20,17 +20,15 @@ const BLIND_WAIT: Duration = Duration::from_secs(1);
 
 pub(crate) struct RunningProcess {
     pid: u32,
-    /// Stays with this process even if its id is reused.
-    pidfd: Option<OwnedFd>,
+    pidfd: Option<Pidfd>,
     blind_since: OnceLock<Instant>,
 }
 
 impl RunningProcess {
     pub(crate) fn open(pid: u32) -> RunningProcess {
-        let pidfd = if is_portable() { None } else { open_pidfd(pid) };
         RunningProcess {
             pid,
-            pidfd,
+            pidfd: Pidfd::open(pid),
             blind_since: OnceLock::new(),
         }
     }
@@ -42,14 +40,33 @@ impl RunningProcess {
                 .map_or_else(|_| self.may_still_run(), |state| !has_exited(&state));
         };
 
-        let no_wait = Timespec::default();
-        poll(&mut [PollFd::new(pidfd, PollFlags::IN)], Some(&no_wait)) == Ok(0)
+        !pidfd.has_ended()
     }
 
     /// A sandbox of macOS refuses to start `ps`.
     fn may_still_run(&self) -> bool {
         let exists = to_pid(self.pid).is_some_and(|pid| test_kill_process(pid).is_ok());
         exists && self.blind_since.get_or_init(Instant::now).elapsed() < BLIND_WAIT
+    }
+}
+
+/// Stays with its process even if the id is reused.
+pub(super) struct Pidfd(OwnedFd);
+
+impl Pidfd {
+    /// Returns `None` without such a process, and on a system without pidfds.
+    pub(super) fn open(pid: u32) -> Option<Pidfd> {
+        if is_portable() {
+            return None;
+        }
+        open_pidfd(pid).map(Pidfd)
+    }
+
+    pub(super) fn has_ended(&self) -> bool {
+        let no_wait = Timespec::default();
+        let ready = poll(&mut [PollFd::new(&self.0, PollFlags::IN)], Some(&no_wait));
+
+        ready == Ok(1)
     }
 }
 
@@ -61,7 +78,7 @@ pub(crate) fn is_suspended(pid: u32) -> bool {
     Entry::of(pid).is_some_and(|entry| entry.state == 'T')
 }
 
-fn to_pid(pid: u32) -> Option<Pid> {
+pub(super) fn to_pid(pid: u32) -> Option<Pid> {
     Pid::from_raw(pid.try_into().ok()?)
 }
 
@@ -77,17 +94,22 @@ fn open_pidfd(_pid: u32) -> Option<OwnedFd> {
     None
 }
 
-/// Returns the letters that `ps` shows, such as `S+`, or none without such a process. A test may have cleared `PATH`.
+/// Returns the letters that `ps` shows, such as `S+`, or none without such a process.
 fn listed_state(pid: u32) -> io::Result<String> {
+    ps(&["-o", "stat=", "-p", &pid.to_string()])
+}
+
+/// A test may have cleared `PATH`. The times must not depend on the user's language and time zone.
+pub(super) fn ps(arguments: &[&str]) -> io::Result<String> {
     let mut ps = Command::new("/bin/ps");
-    ps.args(["-o", "stat=", "-p", &pid.to_string()]);
+    ps.args(arguments).env("LC_ALL", "C").env("TZ", "UTC0");
     let output = ps.output()?;
 
     Ok(String::from_utf8_lossy(&output.stdout).trim().to_owned())
 }
 
 /// Linux shows `Zl` once the main thread has ended, while other threads still hold the files.
-fn has_exited(state: &str) -> bool {
+pub(super) fn has_exited(state: &str) -> bool {
     state.is_empty() || (state.starts_with('Z') && !state.contains('l'))
 }
 

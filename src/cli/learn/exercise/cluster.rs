@@ -20,7 +20,7 @@ use crate::cli::shared::temporary_cluster::{RECORDING_SIZE, reserve_control_port
 use crate::cli::shared::time_watch::IN_LESSON;
 use crate::cli::shared::{CliError, GlobalArgs, kept_data, out, temporary_cluster};
 use crate::client::control::ControlClient;
-use crate::client::registry::{self, ClusterName, StateFileLock};
+use crate::client::registry::{self, ClusterName, Purpose, StateFileLock};
 use crate::external::launch::{Launch, Nodes};
 use crate::front::lessons::catalog::Part;
 use crate::front::lessons::desk::Desk;
@@ -53,7 +53,7 @@ impl ExerciseCluster {
         desk: Arc<Desk>,
         down: CancellationToken,
     ) -> Result<ExerciseCluster, CliError> {
-        let name_lock = registry::claim_name(&name()).map_err(|error| {
+        let name_lock = registry::claim_name(&name(), Purpose::Lesson).map_err(|error| {
             CliError::new(ErrorCode::NameTaken, error.to_string())
                 .hint("another exercise is running; stop it with Ctrl-C in its terminal")
         })?;

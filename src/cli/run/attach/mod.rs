@@ -95,7 +95,7 @@ pub(crate) async fn run(args: &Attach, global: &GlobalArgs) -> Result<(), CliErr
             rules,
             lines,
             ShutdownSignal::new()?,
-            up::Origin::default(),
+            up::Origin::without_options(global)?,
             Box::pin(boot(args, access, global)),
         )
         .await;
