@@ -3,7 +3,7 @@
 use std::io::{BufRead, BufReader, Write};
 use std::net::TcpListener;
 
-use crate::support::{self, Up, ask, ask_with, assert_has, await_that, raw};
+use crate::support::{self, ORDINARY, Up, ask, ask_with, assert_has, await_that, raw};
 
 const SITE: &str = "https://site.test";
 
@@ -74,7 +74,7 @@ fn node_in_its_own_process_refuses_a_foreign_page() {
 
 #[test]
 fn allowed_origin_and_its_host_are_served_after_going_back_and_after_a_stop() {
-    let up = Up::stopped(&["--allow-origin=https://Site.test/"]);
+    let up = Up::stopped(&[ORDINARY, "--allow-origin=https://Site.test/"]);
     let assert_admits_one_site = || {
         let url = up.url(1);
 

@@ -9,8 +9,9 @@ use crate::support::{self, Home, Up};
 /// Runs `cluster up --detach` with at most `descriptors` open files.
 fn up_within(descriptors: u32, flags: &str, home: &Home) -> Output {
     let script = format!(
-        "ulimit -n {descriptors} && exec {} up --detach --port 0 --control-port 0 {flags}",
-        support::quoted(support::BINARY)
+        "ulimit -n {descriptors} && exec {} up --detach {} {flags}",
+        support::quoted(support::BINARY),
+        support::owned()
     );
     let mut process = Command::new("bash");
     support::clean(&mut process, home.path());

@@ -4,7 +4,7 @@ use std::net::TcpListener;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use crate::support::{self, Home, Up, await_that, cluster_in};
+use crate::support::{self, Home, ORDINARY, Up, await_that, cluster_in};
 
 fn home() -> Home {
     Home::new()
@@ -209,7 +209,7 @@ fn up_with_too_few_descriptors_names_the_required_number() {
 
 #[test]
 fn cluster_name_is_unique_and_required_if_several_run() {
-    let first = Up::steady(&[]);
+    let first = Up::steady(&[ORDINARY]);
     let same = first
         .run(&["up", "--port", "0", "--control-port", "0"])
         .assert()

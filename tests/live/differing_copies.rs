@@ -5,7 +5,7 @@ use predicates::prelude::*;
 use predicates::str::contains;
 
 use crate::stop_and_start::{FAILOVER, User, hint};
-use crate::support::Home;
+use crate::support::{Home, ORDINARY};
 
 /// Returns a user whose node-1 alone has the key `x`, and whose node-3 alone has `y`.
 pub fn split_brain(flags: &str) -> User {
@@ -98,6 +98,7 @@ fn stop_promises_no_data_of_programs_without_files() {
 #[test]
 fn wiped_disk_is_no_copy_and_a_saved_log_is_not_ours() {
     let up = crate::support::Up::steady(&[
+        ORDINARY,
         "--nodes=2",
         "--replication=sync",
         crate::stop_and_start::CALM,

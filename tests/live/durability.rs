@@ -9,7 +9,7 @@ use serde_json::{Map, Value, json};
 use tempfile::TempDir;
 
 use crate::faults;
-use crate::support::{self, Up, ask_with, await_that, cluster_in, quoted};
+use crate::support::{self, ORDINARY, Up, ask_with, await_that, cluster_in, quoted};
 
 /// Does for a request what `--no-wait` does for `put`.
 const NO_WAIT: &str = "x-cluster-no-wait: yes\r\n";
@@ -802,7 +802,7 @@ fn kept_directory_of_any_node_can_be_started_alone_in_every_mode() {
         let (directory, data) = directory();
         let place = Path::new(&data).join(node);
         let kept = directory.path().join("kept");
-        let up = Up::steady(&[&["--data-dir", &data], flags].concat());
+        let up = Up::steady(&[&[ORDINARY, "--data-dir", &data], flags].concat());
         let mode = up.json(&["status", "--json"])["mode"].clone();
         let is_old = |up: &Up| {
             await_that("all nodes vote", || {

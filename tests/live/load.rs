@@ -8,7 +8,8 @@ use serde_json::Value;
 
 use crate::stop_and_start::CALM;
 use crate::support::{
-    self, BINARY, Home, TIMEOUT, Up, ask, ask_with, await_that, cluster_in, shown_on_failure,
+    self, BINARY, Home, ORDINARY, TIMEOUT, Up, ask, ask_with, await_that, cluster_in,
+    shown_on_failure,
 };
 
 /// A running `cluster load --json`.
@@ -298,7 +299,7 @@ fn nodes_of_the_user_keep_no_key_and_have_no_count_of_losses() {
 
 #[test]
 fn load_goes_on_after_stop_and_start() {
-    let mut up = Up::steady(&[]);
+    let mut up = Up::steady(&[ORDINARY]);
     let mut load = Load::start(&up, &[]);
 
     up.says(&["stop"]);

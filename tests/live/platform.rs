@@ -5,12 +5,12 @@ use std::io::Write;
 
 use portable_pty::{CommandBuilder, PtySize, native_pty_system};
 
-use crate::support::{BINARY, Home, STEADY, Up, await_that, signal};
+use crate::support::{BINARY, Home, ORDINARY, STEADY, Up, await_that, signal};
 
 #[test]
 fn down_and_stop_do_not_wait_for_the_parent_of_the_cluster() {
     for command in ["down", "stop"] {
-        let mut up = Up::steady(&["--nodes=1"]);
+        let mut up = Up::steady(&[ORDINARY, "--nodes=1"]);
 
         up.says(&[command]);
 

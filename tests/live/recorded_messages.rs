@@ -342,7 +342,10 @@ fn saved_files_mask_a_secret_of_the_shell_and_a_script_keeps_it() {
         std::fs::read_to_string(home.path().join(name)).unwrap()
     };
 
-    run("up -d --port=0 --control-port=0 --time=stopped --seed=1");
+    run(&format!(
+        "up -d {} --time=stopped --seed=1",
+        crate::support::owned()
+    ));
     run("time step --until leader");
     run(&format!("put {TOKEN} x{TOKEN}"));
     run("time step --until equal");

@@ -40,6 +40,9 @@ pub const STEADY: [&str; 2] = ["--heartbeat=250ms", "--election-timeout=1500ms"]
 /// ones make the verdict unknown. With these flags, that takes a stall of about eight seconds.
 pub const GENTLE: [&str; 2] = ["--rate=4", "--clients=4"];
 
+/// Gives an [`Up`] no owner, for a test of what only the user's own cluster does, such as `stop`.
+pub const ORDINARY: &str = "--cluster=default";
+
 /// With the value 1, this variable selects on Linux the code of other systems. Every child must inherit it.
 pub const PORTABLE: &str = "CLUSTER_PORTABLE";
 
@@ -151,8 +154,14 @@ pub fn shown_on_failure() -> Stdio {
     writer.into()
 }
 
+/// Returns the flags of `up` for a cluster on free ports that ends with this program, even if that is killed. With its
+/// name, commands reach it without `--cluster`.
+pub fn owned() -> String {
+    format!("--owner={} --cluster=default", std::process::id())
+}
+
 /// A directory for state files. When it is dropped, clusters that still run in the background are killed, even if the
-/// test fails.
+/// test fails. An owner cannot do that: this program outlives the test, and `stop` and `compose` need ordinary clusters.
 pub struct Home(TempDir);
 
 impl Home {
@@ -286,8 +295,10 @@ impl Up {
     /// port 0, the system could give that port to another program.
     pub fn start_on_own_ports(arguments: &[&str]) -> Up {
         let control_port = free_ports(10);
+        let of_nodes = format!("--port={}", control_port + 1);
+        let of_control = format!("--control-port={control_port}");
 
-        Up::spawn_on(Home::new(), control_port + 1, control_port, arguments).with_leader()
+        Up::start(&[&[of_nodes.as_str(), &of_control], arguments].concat())
     }
 
     fn with_leader(self) -> Up {
@@ -296,18 +307,19 @@ impl Up {
         self
     }
 
-    /// Starts a cluster without waiting for it.
+    /// Starts a cluster without waiting for it. It is [`owned`], unless the arguments name it, as [`ORDINARY`] does.
     pub fn spawn(home: impl Into<Home>, arguments: &[&str]) -> Up {
-        Up::spawn_on(home.into(), 0, 0, arguments)
-    }
+        let is_named = arguments.iter().any(|word| word.starts_with("--cluster"));
+        let flags = if is_named {
+            "--port=0 --control-port=0".to_owned()
+        } else {
+            owned()
+        };
 
-    fn spawn_on(home: Home, port: u16, control_port: u16, arguments: &[&str]) -> Up {
+        let home = home.into();
         let mut process = Process::new(BINARY);
         clean(&mut process, home.path());
-        process
-            .args(["up", "--port", &port.to_string()])
-            .args(["--control-port", &control_port.to_string()])
-            .args(arguments);
+        process.arg("up").args(flags.split(' ')).args(arguments);
 
         Up::of_process(home, process)
     }

@@ -3,7 +3,7 @@
 use serde_json::json;
 
 use super::{saved, state};
-use crate::support::{Home, Up, assert_has, assert_has_all, cluster_in};
+use crate::support::{Home, ORDINARY, Up, assert_has, assert_has_all, cluster_in};
 
 const FIGURE_7: &str = "1114455666/111445566/1114/11144556666/111445566677/1114444/11122233333";
 
@@ -135,7 +135,7 @@ fn going_back_and_scripts_begin_with_the_logs() {
 
 #[test]
 fn start_goes_on_with_what_has_become_of_the_logs() {
-    let mut up = with_logs("1 1 2 / 1 1 / 1 / 1", &[]);
+    let mut up = with_logs("1 1 2 / 1 1 / 1 / 1", &[ORDINARY]);
     up.play("time expire 1; time step --until leader equal");
     up.play("put x new --no-wait; time step 100ms; stop");
     assert_eq!(up.ended(), Some(0));

@@ -4,7 +4,7 @@ use cluster::internals::base::rng::Rng;
 use serde_json::json;
 
 use super::{refusal, seeded};
-use crate::support::{Home, Up, assert_has, assert_has_all, cluster_in};
+use crate::support::{Home, ORDINARY, Up, assert_has, assert_has_all, cluster_in};
 
 const RULES: [&str; 5] = [
     "persistent-vote",
@@ -153,7 +153,7 @@ fn nothing_waits_for_a_no_op_that_never_comes() {
 
 #[test]
 fn unsafe_cluster_says_so_and_stores_nothing() {
-    let up = without("no-op,persistent-vote", "");
+    let up = without("no-op,persistent-vote", ORDINARY);
 
     assert_has(
         &up.play("status"),

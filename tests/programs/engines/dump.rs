@@ -6,7 +6,7 @@ use predicates::prelude::*;
 use predicates::str::contains;
 use serde_json::{Value, json};
 
-use crate::support::{Home, Up, assert_has_all, cluster_in, curl};
+use crate::support::{Home, ORDINARY, Up, assert_has_all, cluster_in, curl};
 
 const LINES: &str = r#"{"key":"empty","value":""}
 {"key":"image","valueBase64":"iVBORwD/"}
@@ -179,7 +179,7 @@ fn keys_lists_a_key_that_is_too_long_for_the_built_in_store() {
 
 #[test]
 fn keys_of_an_engine_survive_stop_and_start() {
-    let mut up = Up::start(&["--engine", "etcd", "--nodes", "1"]);
+    let mut up = Up::start(&[ORDINARY, "--engine", "etcd", "--nodes", "1"]);
     up.says(&["put", "a", "1"]);
 
     up.says(&["stop"]);

@@ -4,7 +4,7 @@ use std::fs;
 
 use predicates::str::contains;
 
-use crate::support::{Home, Up, cluster_in};
+use crate::support::{Home, ORDINARY, Up, cluster_in};
 
 /// The argument says what the node does at its second start: it `fails`, or it `follows` and never leads again.
 const NODE: &str = r#"
@@ -88,7 +88,7 @@ fn report_shows_each_role_if_no_node_leads_at_the_end() {
 
 #[test]
 fn stop_warns_if_it_cannot_read_a_node_of_redis_and_down_removes_all_files() {
-    let mut up = Up::start(&["--engine", "redis"]);
+    let mut up = Up::start(&[ORDINARY, "--engine", "redis"]);
     let status = up.json(&["status", "--json"]);
     up.says(&["kill", "node-1", "--wipe"]);
 
