@@ -58,7 +58,9 @@ pub(super) fn describe(
     let mut lines = vec![say!(
         lang,
         "{count} between the nodes in the last {seconds:.2} s",
-        "{count} entre les nœuds pendant les dernières {seconds:.2} s"
+        "{count} entre les nœuds pendant les dernières {seconds:.2} s",
+        count,
+        seconds
     )];
     lines.extend(by_path(&messages));
     lines.extend(dropped(&messages, lang));
@@ -123,7 +125,8 @@ fn dropped(messages: &[&HttpMessage], lang: Lang) -> Option<String> {
         say!(
             lang,
             "the faults of the check dropped {count}",
-            "les pannes de la vérification en ont supprimé {count}"
+            "les pannes de la vérification en ont supprimé {count}",
+            count
         )
     })
 }

@@ -291,7 +291,8 @@ impl Cause {
             Cause::NotListening(port, limit) => say!(
                 lang,
                 "did not listen on PORT={port} within {limit:?}: it hangs, starts too slowly or ignores PORT",
-                "n'a pas écouté sur PORT={port} en {limit:?} : il est bloqué, démarre trop lentement ou ignore PORT"
+                "n'a pas écouté sur PORT={port} en {limit:?} : il est bloqué, démarre trop lentement ou ignore PORT",
+                limit
             ),
             Cause::ListensElsewhere(port, address) if address.port() == *port => say!(
                 lang,
@@ -343,7 +344,8 @@ impl Cause {
             Cause::NoStatus(ProbeFailure::Silent(limit)) => say!(
                 lang,
                 "hangs: it accepts connections, but did not finish an answer to GET /status within {limit:?}",
-                "est bloqué : il accepte les connexions, mais n'a pas fini de répondre à GET /status en {limit:?}"
+                "est bloqué : il accepte les connexions, mais n'a pas fini de répondre à GET /status en {limit:?}",
+                limit
             ),
             Cause::NoStatus(ProbeFailure::Closed) => {
                 say!(lang, "closed its port again", "a refermé son port")

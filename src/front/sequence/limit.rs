@@ -147,7 +147,12 @@ fn omission_notes(rows: &[Row], is_omitted: &[bool], traffic: Traffic, lang: Lan
     let note = |before, text| Note { before, text };
 
     if is_omitted[start..end].iter().all(|is_omitted| *is_omitted) {
-        let text = say!(lang, "{name} omitted: {count}", "{name} omis : {count}");
+        let text = say!(
+            lang,
+            "{name} omitted: {count}",
+            "{name} omis : {count}",
+            count
+        );
         return vec![note(start, text)];
     }
 
@@ -155,7 +160,8 @@ fn omission_notes(rows: &[Row], is_omitted: &[bool], traffic: Traffic, lang: Lan
     let opening = say!(
         lang,
         "{name} omitted from here: {count}",
-        "{name} omis à partir d'ici : {count}"
+        "{name} omis à partir d'ici : {count}",
+        count
     );
     let closing = say!(lang, "{name} omitted up to here", "{name} omis jusqu'ici");
     vec![note(start, opening), note(end, closing)]

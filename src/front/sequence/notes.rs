@@ -200,7 +200,9 @@ pub(super) fn gap<'a>(gap: Gap, lang: Lang) -> Row<'a> {
         } => say!(
             lang,
             "too busy to record everything (messages left out: {messages}, requests: {operations})",
-            "trop de trafic pour tout enregistrer (messages omis : {messages}, requêtes : {operations})"
+            "trop de trafic pour tout enregistrer (messages omis : {messages}, requêtes : {operations})",
+            messages,
+            operations
         ),
     };
 

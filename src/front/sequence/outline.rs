@@ -73,7 +73,8 @@ impl Outline {
             let text = say!(
                 run.lang,
                 "earlier arrows omitted: {omitted}",
-                "flèches précédentes omises : {omitted}"
+                "flèches précédentes omises : {omitted}",
+                omitted
             );
             outlined.push(heading(&text, None, &lanes));
         }

@@ -153,7 +153,8 @@ impl FailedRequests {
         say!(
             lang,
             "{route} to {nodes} ×{count}: {outcome}",
-            "{route} vers {nodes} ×{count} : {outcome}"
+            "{route} vers {nodes} ×{count} : {outcome}",
+            count
         )
     }
 }

@@ -265,8 +265,9 @@ impl<'a> Report<'a> {
             None => return format!("- {id:width$}  {word:7}  {}", entry.reason),
         };
         let seconds = entry.duration_ms as f64 / 1e3;
+        let seconds = self.args.lang.quantity(format!("{seconds:.1}"));
         format!(
-            "{symbol} {id:width$}  {word:7}  {} ({seconds:.1} s)",
+            "{symbol} {id:width$}  {word:7}  {} ({seconds} s)",
             clean(&entry.title)
         )
     }
@@ -391,7 +392,8 @@ impl<'a> Report<'a> {
         say!(
             lang,
             "{scope}: {counts} in {seconds:.1} s",
-            "{scope} : {counts} en {seconds:.1} s"
+            "{scope} : {counts} en {seconds:.1} s",
+            seconds
         )
     }
 }
