@@ -134,14 +134,17 @@ def compare(compose: str, seed: int) -> str:
     return outcome
 
 
-def storage(options: Namespace) -> None:
+def find_compose() -> str:
     compose = shutil.which(os.environ.get("DOCKER_COMPOSE", "docker-compose"))
     if not compose:
-        sys.exit("the row storage needs docker-compose of conda-forge, in PATH or in the variable DOCKER_COMPOSE")
+        sys.exit("this row needs docker-compose of conda-forge, in PATH or in the variable DOCKER_COMPOSE")
+    return compose
 
+
+def storage(options: Namespace) -> None:
     files = options.seeds or 500
     with ThreadPoolExecutor(options.parallel) as pool:
-        counts = Counter(pool.map(partial(compare, compose), range(files)))
+        counts = Counter(pool.map(partial(compare, find_compose()), range(files)))
 
     value = ", ".join(f"{name}: {counts[name]}" for name in ["same", "noted", "both refuse", "only we refuse", DISAGREEMENT])
     what = f"the mounts of {files} Compose files, beside docker-compose config"

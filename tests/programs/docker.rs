@@ -302,6 +302,4 @@ fn other_words_of_compose_get_one_line() {
     }
     shell.says("compose down", "shop does not run");
     shell.says("compose -p other ps", "other does not run");
-    shell.write("docker-compose.override.yml", "services: {}");
-    assert_has(&shell.exits(2, "compose up"), "merges no Compose files");
 }

@@ -100,10 +100,12 @@ impl Filter {
                 format!("^{}", exact.chars().take(12).collect::<String>()),
             ),
             "status" => ("State", format!("^{exact}$")),
+            "health" if value == "none" => ("Health", "^$".to_owned()),
+            "health" => ("Health", format!("^{exact}$")),
             "label" => ("Labels", format!("(^|,){exact}(=|,|$)")),
             "network" => ("Networks", format!("(^|,){exact}(,|$)")),
             _ => {
-                let known = "name, id, status, label and network";
+                let known = "name, id, status, health, label and network";
                 return Err(CliError::usage(format!(
                     "there is no filter {key} here; the filters are {known}"
                 )));

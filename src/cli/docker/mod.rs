@@ -19,6 +19,7 @@ mod logs;
 mod network;
 mod program;
 mod ps;
+mod readiness;
 mod refusals;
 pub(super) mod services;
 mod shell;
@@ -181,13 +182,15 @@ impl Nodes {
     }
 
     async fn change(&self, change: NodeChange, global: &GlobalArgs) -> Result<(), CliError> {
-        let request = ChangeRequest {
+        services::change(&self.request(change), global).await
+    }
+
+    fn request(&self, change: NodeChange) -> ChangeRequest {
+        ChangeRequest {
             names: self.names_or_all(),
             change,
             wait: self.wait.then_some(kill::DEFAULT_TIMEOUT),
-        };
-
-        services::change(&request, global).await
+        }
     }
 
     async fn restart(&self, grace: Grace, global: &GlobalArgs) -> Result<(), CliError> {

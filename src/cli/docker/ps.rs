@@ -7,13 +7,14 @@ use clap::Args;
 use super::compose::without_container;
 use super::containers::{self, id_of, short};
 use super::listing::{Listing, Record};
+use super::readiness;
 use crate::base::error_code::ErrorCode;
 use crate::base::shell::CommandLine;
 use crate::base::text::{format_count, join};
 use crate::cli::shared::target::RunningCluster;
 use crate::cli::shared::{CliError, GlobalArgs, out};
 use crate::model::wire::control::ClusterStatus;
-use crate::model::wire::services::{ServiceRow, ServiceState};
+use crate::model::wire::services::{Health, ServiceRow, ServiceState};
 use crate::model::wire::visible::Visible;
 
 const COLUMNS: [&str; 7] = [
@@ -60,6 +61,11 @@ pub(super) struct OfProject {
 }
 
 impl Ps {
+    /// Whether a person reads the output.
+    fn is_table(&self) -> bool {
+        !self.listing.quiet && self.listing.format.is_none()
+    }
+
     fn shows(&self, row: &ServiceRow) -> bool {
         let asks_for_state = self
             .listing
@@ -73,14 +79,20 @@ impl Ps {
 
 pub(super) async fn print_all(args: &Ps) -> Result<(), CliError> {
     let mut records = Vec::new();
+    let mut warnings = Vec::new();
     for container in containers::all().await? {
         let row = std::slice::from_ref(&container.row);
         if args.shows(&container.row) && without_container(&container.cluster, row).is_empty() {
             records.push(record(&container.cluster, &container.row));
+            warnings.extend(readiness::health_warning(&container.row));
         }
     }
 
-    args.listing.print(records, &COLUMNS, "CONTAINER ID")
+    args.listing.print(records, &COLUMNS, "CONTAINER ID")?;
+    if args.is_table() && args.listing.filter.is_empty() {
+        warnings.iter().for_each(|warning| out::warn(warning));
+    }
+    Ok(())
 }
 
 /// `compose` begins a command for the project.
@@ -113,13 +125,19 @@ pub(super) async fn print_project(
             .try_for_each(|record| out::print(&record["Service"]));
     }
 
-    let is_table = !args.ps.listing.quiet && args.ps.listing.format.is_none();
+    let is_table = args.ps.is_table();
     let mut columns = COLUMNS_OF_PROJECT.to_vec();
     if is_table && Visible::of(&store).roles {
         add_roles(&mut records, &rows, &cluster.status().await?);
         columns.push("Role");
     }
     args.ps.listing.print(records, &columns, "ID")?;
+
+    if is_table && args.ps.listing.filter.is_empty() {
+        for warning in rows.iter().copied().filter_map(readiness::health_warning) {
+            out::note(global, &warning);
+        }
+    }
 
     if is_table
         && args.services.is_empty()
@@ -219,7 +237,7 @@ fn record(cluster: &RunningCluster, row: &ServiceRow) -> Record {
         ),
         ("State", state_of(row).to_owned()),
         ("Status", status_of(row)),
-        ("Health", String::new()),
+        ("Health", health_of(row).unwrap_or_default().to_owned()),
         // Docker has a number here, but every field of a record is text.
         ("ExitCode", exit_code.unwrap_or_default().to_string()),
         ("Ports", join(ports, ", ")),
@@ -242,6 +260,10 @@ fn state_of(row: &ServiceRow) -> &'static str {
     }
 }
 
+fn health_of(row: &ServiceRow) -> Option<&'static str> {
+    row.health.as_ref()?.status()
+}
+
 fn status_of(row: &ServiceRow) -> String {
     let time = time_since(&row.since);
     let code = row.exit_code.unwrap_or_default();
@@ -250,7 +272,13 @@ fn status_of(row: &ServiceRow) -> String {
         ServiceState::Created | ServiceState::Waiting | ServiceState::Removed => {
             "Created".to_owned()
         }
-        ServiceState::Starting | ServiceState::Running => format!("Up {time}"),
+        ServiceState::Starting | ServiceState::Running => match health_of(row) {
+            Some(status) if row.health == Some(Health::Starting) => {
+                format!("Up {time} (health: {status})")
+            }
+            Some(status) => format!("Up {time} ({status})"),
+            None => format!("Up {time}"),
+        },
         ServiceState::Paused => format!("Up {time} (Paused)"),
         ServiceState::Restarting => format!("Restarting ({code}) {time} ago"),
         ServiceState::Exited => format!("Exited ({code}) {time} ago"),

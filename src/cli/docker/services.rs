@@ -2,7 +2,7 @@
 //! a service needs besides: an image before its first start, the order of `depends_on`, and notes about its volumes.
 
 use crate::base::types::NodeId;
-use crate::cli::docker::compose;
+use crate::cli::docker::{compose, readiness};
 use crate::cli::faults::kill::{ChangeRequest, NodeChange, NodeChanger};
 use crate::cli::run::down::END_OF_PROCESSES;
 use crate::cli::shared::target::{self, RunningCluster};
@@ -30,6 +30,15 @@ pub(in crate::cli) async fn change(
     request: &ChangeRequest,
     global: &GlobalArgs,
 ) -> Result<(), CliError> {
+    change_after_health(request, &[], global).await
+}
+
+/// A service first waits for each of `awaited_services` that it needs with `service_healthy`.
+pub(super) async fn change_after_health(
+    request: &ChangeRequest,
+    awaited_services: &[NodeId],
+    global: &GlobalArgs,
+) -> Result<(), CliError> {
     let change = request.change;
     if !change.kills() {
         Box::pin(compose::build_deferred(&request.names, global)).await?;
@@ -43,6 +52,11 @@ pub(in crate::cli) async fn change(
     let known_warnings = warnings_of_start(&running, change).await;
     let mut done = Vec::new();
     for group in groups(&changer, &running, change).await? {
+        if !awaited_services.is_empty() {
+            readiness::await_healthy_dependencies(&group, awaited_services, &running, global)
+                .await?;
+        }
+
         let _wait = awaited.map(|awaited| out::note_wait(global, awaited));
         done.extend(changer.change_group(&group).await?);
     }

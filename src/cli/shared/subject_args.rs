@@ -57,8 +57,10 @@ pub(crate) struct ProgramArgs {
     #[arg(long, value_name = "COMMAND", group = "own", conflicts_with = "compose", value_parser = NonEmptyStringValueParser::new())]
     pub(crate) exec: Option<String>,
     /// Run the services of a Compose file without Docker, with your user's permissions
+    ///
+    /// A directory stands for its Compose file and its override file. Repeat the option to merge several files.
     #[arg(long, value_name = "FILE", group = "own", value_hint = ValueHint::FilePath)]
-    pub(crate) compose: Option<PathBuf>,
+    pub(crate) compose: Vec<PathBuf>,
     /// Build the --compose project first
     ///
     /// This runs the steps of the Dockerfile. If Linux namespaces are unavailable, the steps can modify your files.
@@ -175,7 +177,7 @@ impl ProgramArgs {
         files.runs(&self.exec);
 
         // The project consists of the files beside the Compose file.
-        let file = self.compose.as_ref().filter(|path| path.is_file());
+        let file = self.compose.first().filter(|path| path.is_file());
         files.reads(file.map(|file| file.with_file_name(".")));
     }
 
@@ -209,11 +211,12 @@ impl ProgramArgs {
         keeps_ports: bool,
         global: &GlobalArgs,
     ) -> Result<Option<EngineSpec>, CliError> {
-        let spec = match (&self.exec, &self.compose) {
+        let spec = match (&self.exec, self.compose.as_slice()) {
             (Some(command), _) => EngineSpec::exec(command),
-            (None, Some(file)) => {
+            (None, []) => return Ok(None),
+            (None, paths) => {
                 let request = compose::Request {
-                    path: file.clone(),
+                    paths: paths.to_vec(),
                     chosen: self.services.clone(),
                     building: self.building(),
                     variables: compose::shell_variables(),
@@ -226,7 +229,6 @@ impl ProgramArgs {
                 compose.start_only(&self.start_only)?;
                 compose.into_spec(keeps_ports)
             }
-            (None, None) => return Ok(None),
         };
         Ok(Some(match &self.routes {
             Some(file) => spec.with_routes(file)?,
@@ -237,14 +239,15 @@ impl ProgramArgs {
     pub(crate) fn given(&self) -> Given {
         let path = |file: &Option<PathBuf>| file.as_ref().map(|it| it.display().to_string());
         let services = (!self.services.is_empty()).then(|| self.services.join(","));
-        given([
+        let files = self.compose.iter();
+        let files = files.map(|file| ("compose", Some(file.display().to_string())));
+        given(files.chain([
             ("exec", self.exec.clone()),
-            ("compose", path(&self.compose)),
             ("build", self.build.then(|| NO_VALUE.to_owned())),
             ("network", self.network.map(name_of)),
             ("services", services),
             ("routes", path(&self.routes)),
-        ])
+        ]))
     }
 }
 
@@ -256,7 +259,7 @@ impl StoreArgs {
 
     /// Whether the user has given `--build` out of the habit of Docker, and no project that it could build.
     pub(super) fn builds_nothing(&self) -> bool {
-        self.program.build && self.program.compose.is_none()
+        self.program.build && self.program.compose.is_empty()
     }
 
     /// The nodes may have stored each other's addresses, so the data in `directory` keeps its kind of network.
@@ -438,7 +441,7 @@ impl SubjectArgs {
         store.engine = store.engine.take().or(engine);
         store.settings.extend(settings);
         store.program.exec = store.program.exec.take().or(program.exec);
-        store.program.compose = store.program.compose.take().or(program.compose);
+        store.program.compose.extend(program.compose);
         store.program.network = store.program.network.or(program.network);
         store.program.build |= program.build;
         store.program.services.extend(program.services);

@@ -13,6 +13,7 @@ pub(super) enum Level {
     Build,
     Dependency,
     EnvFile,
+    Healthcheck,
     Port,
 }
 
@@ -32,7 +33,10 @@ use Treatment::{Read, ReadIfPrivate, ReadUnlessSharedAndJudged, Refused};
 const NO_MOUNTS: &str = "a process has no mounts, so pass the values in `environment`";
 
 const OF_FILE: &[(&str, Treatment)] = &[
-    ("include", Refused("put all services into one file")),
+    (
+        "include",
+        Refused("name each file with -f, or put all services into one file"),
+    ),
     ("name", Read),
     ("networks", ReadIfPrivate),
     ("services", Read),
@@ -55,6 +59,7 @@ const OF_SERVICE: &[(&str, Treatment)] = &[
         "extends",
         Refused("share settings with a YAML anchor and `<<`"),
     ),
+    ("healthcheck", Read),
     ("hostname", Read),
     ("image", Read),
     ("links", Read),
@@ -89,6 +94,16 @@ const OF_DEPENDENCY: &[(&str, Treatment)] = &[("condition", Read), ("required", 
 
 const OF_ENV_FILE: &[(&str, Treatment)] = &[("format", Read), ("path", Read), ("required", Read)];
 
+const OF_HEALTHCHECK: &[(&str, Treatment)] = &[
+    ("disable", Read),
+    ("interval", Read),
+    ("retries", Read),
+    ("start_interval", Read),
+    ("start_period", Read),
+    ("test", Read),
+    ("timeout", Read),
+];
+
 const OF_PORT: &[(&str, Treatment)] = &[
     ("host_ip", Read),
     ("protocol", Read),
@@ -104,6 +119,7 @@ impl Level {
             Level::Build => OF_BUILD,
             Level::Dependency => OF_DEPENDENCY,
             Level::EnvFile => OF_ENV_FILE,
+            Level::Healthcheck => OF_HEALTHCHECK,
             Level::Port => OF_PORT,
         };
 
@@ -131,6 +147,7 @@ impl Level {
             Level::Build => format!("build.{key}"),
             Level::Dependency => format!("depends_on.{key}"),
             Level::EnvFile => format!("env_file.{key}"),
+            Level::Healthcheck => format!("healthcheck.{key}"),
             Level::Port => format!("ports.{key}"),
         }
     }

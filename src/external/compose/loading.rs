@@ -13,9 +13,10 @@ use super::plan::{Digest, File, Names, Service};
 use super::service::DeclaredService;
 use super::volumes::{ImageUses, Volumes};
 use super::{
-    Compose, Located, Project, check_names, dockerfile, file_in, in_service, refusal, selection,
-    shell_variables,
+    Compose, ComposeFiles, Located, Project, check_names, dockerfile, files, in_service, refusal,
+    selection, shell_variables,
 };
+use crate::base::shell::quote_path;
 use crate::hosts::cluster::StartError;
 
 const HINT_FOR_COMPOSE: &str =
@@ -28,9 +29,9 @@ pub(super) fn load_for(
     building: Building,
     is_private: bool,
 ) -> Result<Compose, StartError> {
-    let found_in_folder = file_in(&request.path);
-    let file = found_in_folder.as_deref().unwrap_or(&request.path);
-    let other_files = selection::other_files(file);
+    let files = ComposeFiles::of_paths(&request.paths).expect("a request has a path");
+    let file = files.main();
+    let other_files = selection::other_files(&files);
     if file.is_dir() {
         return Err(no_file_in(file, other_files));
     }
@@ -39,8 +40,8 @@ pub(super) fn load_for(
     let invalid = |why: anyhow::Error| refusal(&why, &hint);
 
     let mut project = open_for(request, file, is_private).map_err(invalid)?;
-    let services = project.read_services(file).map_err(invalid)?;
-    project.check_storage(file, &services).map_err(invalid)?;
+    let services = project.read_services(&files).map_err(invalid)?;
+    project.check_storage(&files, &services).map_err(invalid)?;
 
     let scope = request.plain_run.as_ref().map(|run| run.scope.clone());
     let wanted = scope.unwrap_or_default().select(&services);
@@ -48,7 +49,7 @@ pub(super) fn load_for(
     let unbuilt = unbuilt(&services);
 
     let folder = project.directory.clone();
-    let mut compose = project.finish(file, &services).map_err(invalid)?;
+    let mut compose = project.finish(&files, &services).map_err(invalid)?;
     compose.images.deferred = &unbuilt - &wanted;
 
     if let Some(run) = &request.plain_run {
@@ -62,18 +63,33 @@ pub(super) fn load_for(
         }
     }
 
-    // A user who names a file with several nodes needs no other one.
-    let may_want_other = found_in_folder.is_some() || compose.nodes.len() == 1;
-    // The note names the flag `--compose`, which `cluster compose` does not have.
-    let has_flag = request.plain_run.is_none();
-    if may_want_other
-        && has_flag
-        && let Some(others) = other_files
-    {
-        let note = format!("note: this is {}; {others}", file.display());
-        compose.notes.push(note);
+    // These notes name the flag `--compose`, which `cluster compose` does not have.
+    if request.plain_run.is_none() {
+        // A user who names a file with several nodes needs no other one.
+        let may_want_other = request.paths[0].is_dir() || compose.nodes.len() == 1;
+        if may_want_other && let Some(others) = other_files {
+            let note = format!("note: this is {files}; {others}");
+            compose.notes.push(note);
+        }
+        compose.notes.extend(note_of_unread_override(&files));
     }
     Ok(compose)
+}
+
+/// As in Compose, a user who names the usual file gets only that one.
+fn note_of_unread_override(files: &ComposeFiles) -> Option<String> {
+    let [file] = files.all() else {
+        return None;
+    };
+
+    let folder = file.with_file_name("");
+    let usual = ComposeFiles::in_folder(&folder)?;
+    let unread = files::override_in(&folder).filter(|_| usual.main() == file)?;
+
+    let unread = quote_path(&unread);
+    Some(format!(
+        "note: {unread} does not count, because you have named a file; to merge it, add --compose {unread}"
+    ))
 }
 
 fn no_file_in(folder: &Path, other_files: Option<String>) -> StartError {
@@ -219,12 +235,12 @@ impl BuildScope {
 pub(crate) fn build(located: &Located, order: &BuildOrder) -> Result<Built, StartError> {
     let invalid = |why: anyhow::Error| refusal(&why, "correct that, and build again");
 
-    let mut project = Project::open(&located.file, shell_variables()).map_err(invalid)?;
+    let mut project = Project::open(located.files.main(), shell_variables()).map_err(invalid)?;
     project.run_as(&located.name);
     // Only private networks keep the services that are no nodes.
     project.is_private = true;
 
-    let mut services = project.read_services(&located.file).map_err(invalid)?;
+    let mut services = project.read_services(&located.files).map_err(invalid)?;
     let names = order.select(&services)?;
     let mount_points = MountPoints::of(&services);
     let declared = ImageUses::of(&services);

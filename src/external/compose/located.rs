@@ -1,6 +1,7 @@
-//! Finds a project as Docker Compose does: its file, its name, and the folder of its volumes.
+//! Finds a project as Docker Compose does: its files, its name, and the folder of its volumes.
 //!
-//! The file is that of `-f`, or else that of `COMPOSE_FILE`, or else the nearest one in this folder or above it.
+//! The files are those of `-f`, or else those of `COMPOSE_FILE`. Otherwise they are the nearest Compose file in this
+//! folder or above it, and the override file beside that.
 //!
 //! A file that cannot be read does not tell the name of its project. It then stands only for the project that was
 //! started from it, so that the user can still end that one.
@@ -15,52 +16,32 @@ use serde_json::Value;
 
 use super::keys::is_misspelling;
 use super::volumes::{Removal, VolumeName, Volumes};
-use super::{FILE_NAMES, PROJECT_NAME, Project, file_in, read, refusal, shell_variables, yaml};
-use crate::base::shell::quote_path;
+use super::{ComposeFiles, FILE_NAMES, PROJECT_NAME, Project, file_in, refusal, shell_variables};
 use crate::client::registry::ClusterName;
 use crate::external::compose::plan::{File, Names, Service};
 use crate::external::compose::scalars;
 use crate::hosts::cluster::StartError;
 
-const OVERRIDES: [&str; 4] = [
-    "compose.override.yml",
-    "compose.override.yaml",
-    "docker-compose.override.yml",
-    "docker-compose.override.yaml",
-];
-const ONE_FILE: &str = "put all settings into one file";
-
-/// The file of a project whose name is not known yet.
-pub(crate) struct ComposeFile {
-    file: PathBuf,
-    /// The file that Compose would merge with `file`.
-    merged: Option<PathBuf>,
+/// The files of a project whose name is not known yet.
+pub(crate) struct FoundFiles {
+    files: ComposeFiles,
     /// Without any links in its path.
     folder: PathBuf,
 }
 
-impl ComposeFile {
+impl FoundFiles {
     /// `given` has the files of `-f`.
-    pub(crate) fn find(given: &[PathBuf]) -> Result<ComposeFile, StartError> {
+    pub(crate) fn find(given: &[PathBuf]) -> Result<FoundFiles, StartError> {
         let here = std::env::current_dir().map_err(|error| invalid(error.into()))?;
-        let named = named_file(given, &here)?;
 
-        // Compose looks for an override only if the user has named no file.
-        let (file, merged) = match named {
-            Some(file) => (file, None),
-            None => {
-                let file = nearest_file(&here)?;
-                let merged = override_beside(&file);
-                (file, merged)
-            }
+        let named = ComposeFiles::exactly(given);
+        let files = match named.or_else(|| ComposeFiles::exactly(&files_of_variable(&here))) {
+            Some(files) => files,
+            None => nearest_files(&here)?,
         };
 
-        let folder = folder_of(&file).map_err(invalid)?;
-        Ok(ComposeFile {
-            file,
-            merged,
-            folder,
-        })
+        let folder = folder_of(files.main()).map_err(invalid)?;
+        Ok(FoundFiles { files, folder })
     }
 
     /// Removes the copies of the user's settings that an interrupted build of version 0.3 has left in `.cluster-build`.
@@ -70,31 +51,25 @@ impl ComposeFile {
 }
 
 pub(crate) struct Located {
-    pub(crate) file: PathBuf,
+    pub(crate) files: ComposeFiles,
     pub(crate) name: ClusterName,
-    /// The file that Compose would merge with `file`.
-    merged: Option<PathBuf>,
     pub(crate) volumes: Volumes,
 }
 
 impl Located {
-    /// `name` is that of `-p`. `running` has the running projects with their files.
+    /// `name` is that of `-p`. `running` has the running projects with their main files.
     pub(crate) fn find(
-        found: ComposeFile,
+        found: FoundFiles,
         name: Option<ClusterName>,
         running: &[(String, PathBuf)],
     ) -> Result<Located, StartError> {
-        let ComposeFile {
-            file,
-            merged,
-            folder,
-        } = found;
+        let FoundFiles { files, folder } = found;
 
         let given = name.clone();
         let given = given.or_else(|| std::env::var(PROJECT_NAME).ok()?.parse().ok());
-        let started = || started_from(&file, &folder, given, running);
+        let started = || started_from(files.main(), &folder, given, running);
 
-        let name = match (open(&file), name) {
+        let name = match (open(&files), name) {
             (Err(mistake), _) => started().ok_or_else(|| invalid(mistake))?,
             (Ok(_), Some(name)) => name,
             (Ok((mut project, settings)), None) => {
@@ -108,21 +83,20 @@ impl Located {
 
         Ok(Located {
             volumes: Volumes::new(&folder, name.as_str()),
-            file,
+            files,
             name,
-            merged,
         })
     }
 
     /// Returns none if the file cannot be read.
     pub(crate) fn service_names(&self) -> Vec<String> {
-        let settings = open(&self.file).map(|(_, settings)| settings);
+        let settings = open(&self.files).map(|(_, settings)| settings);
         keys_of(&settings.unwrap_or_default()["services"])
     }
 
     /// Returns the services with `attach: false`.
     pub(crate) fn unattached_services(&self) -> Vec<String> {
-        let (mut project, settings) = open(&self.file).unwrap_or_default();
+        let (mut project, settings) = open(&self.files).unwrap_or_default();
         let is_unattached = |name: &String| {
             let mut attach = settings["services"][name]["attach"].clone();
             project.interpolate(&mut attach).is_ok() && scalars::boolean(&attach) == Some(false)
@@ -135,7 +109,7 @@ impl Located {
 
     /// Returns what a plain `down` may remove.
     pub(crate) fn removal_of_services(&self) -> Removal {
-        let services = open(&self.file).map(|(mut project, settings)| {
+        let services = open(&self.files).map(|(mut project, settings)| {
             project.run_as(&self.name);
             project.active_services(&settings)
         });
@@ -153,30 +127,22 @@ impl Located {
             refusal(&why, hint)
         };
 
-        let (mut project, mut settings) = open(&self.file).map_err(refused)?;
+        let (mut project, mut settings) = open(&self.files).map_err(refused)?;
         project.run_as(&self.name);
 
         // Any other file may be a fragment that mounts the volumes of the main one.
-        let has_started =
-            started_from(&self.file, self.folder(), Some(self.name.clone()), &[]).is_some();
-        let is_main = file_in(self.folder()).is_some_and(|main| is_same_file(&main, &self.file));
+        let file = self.files.main();
+        let has_started = started_from(file, self.folder(), Some(self.name.clone()), &[]).is_some();
+        let is_main = file_in(self.folder()).is_some_and(|main| is_same_file(&main, file));
         if has_started || is_main {
             project.add_undeclared_volumes(&mut settings);
-        }
-
-        if let Some(merged) = &self.merged
-            && may_protect_volumes(merged, &settings)
-        {
-            // The hint does not offer to leave that file out.
-            return Err(StartError::invalid(unmerged(merged), ONE_FILE));
         }
 
         let volumes = match check_top_keys(&settings) {
             Err(why) if !has_started => Err(why),
             _ => project.removable_volumes(&settings),
         };
-        let volumes =
-            volumes.map_err(|why| refused(why.context(self.file.display().to_string())))?;
+        let volumes = volumes.map_err(|why| refused(why.context(self.files.to_string())))?;
 
         Ok(Removal {
             volumes,
@@ -240,7 +206,7 @@ impl Located {
     }
 
     fn volume_names_of(&self, removal: &Removal) -> Vec<VolumeName> {
-        let project = self.with_volumes(&self.file);
+        let project = self.with_volumes(&self.files);
         let declared = project.volume_names();
 
         let name_of = |written: &String| {
@@ -254,45 +220,31 @@ impl Located {
 
     /// The file of the last start tells these names best, and then the main file of the project.
     fn former_volume_names(&self) -> Vec<VolumeName> {
-        let has_our_name = |file: &PathBuf| {
-            let name = open(file).and_then(|(mut project, settings)| project.name(&settings));
+        let has_our_name = |files: &ComposeFiles| {
+            let name = open(files).and_then(|(mut project, settings)| project.name(&settings));
             name.is_ok_and(|name| name == self.name.as_str())
         };
-        let main = file_in(self.folder()).filter(has_our_name);
-        let files = self.volumes.last_file().into_iter().chain(main);
+
+        // The versions that wrote such folders merged no files.
+        let only = |file: PathBuf| ComposeFiles::only(&file);
+        let main = file_in(self.folder()).map(only).filter(has_our_name);
+        let files = self.volumes.last_file().map(only).into_iter().chain(main);
 
         Vec::from_iter(files.flat_map(|file| self.with_volumes(&file).volume_names()))
     }
 
-    /// Reads the volumes that `file` declares, up to its first mistake.
-    fn with_volumes(&self, file: &Path) -> Project {
-        let (mut project, settings) = open(file).unwrap_or_default();
+    /// Reads the volumes that `files` declare, up to the first mistake.
+    fn with_volumes(&self, files: &ComposeFiles) -> Project {
+        let (mut project, settings) = open(files).unwrap_or_default();
         project.run_as(&self.name);
         project.declare_volumes(&settings).unwrap_or_default();
         project
     }
 
-    /// Returns the folder of the Compose file, without any links in its path.
+    /// Returns the folder of the main file, without any links in its path.
     pub(crate) fn folder(&self) -> &Path {
         self.volumes.project()
     }
-
-    pub(crate) fn refuse_override(&self) -> Result<(), StartError> {
-        let Some(merged) = &self.merged else {
-            return Ok(());
-        };
-
-        let file = quote_path(&self.file);
-        Err(StartError::invalid(
-            unmerged(merged),
-            format!("{ONE_FILE}; or run without that file, with -f {file} before the command"),
-        ))
-    }
-}
-
-fn unmerged(file: &Path) -> String {
-    let file = quote_path(file);
-    format!("Compose would also read {file}, and cluster merges no Compose files")
 }
 
 /// Whether both paths lead to one file, which need not exist any more.
@@ -311,44 +263,17 @@ fn folder_of(file: &Path) -> Result<PathBuf> {
     real.map_err(|error| anyhow!("cannot read {}: {error}", file.display()))
 }
 
-/// Reads the file as far as is necessary to trust its name.
-fn open(file: &Path) -> Result<(Project, Value)> {
-    let text = read(file)?;
-    let mut project = Project::open(file, shell_variables())?;
+/// Reads the files as far as is necessary to trust the name of their project.
+fn open(files: &ComposeFiles) -> Result<(Project, Value)> {
+    let mut project = Project::open(files.main(), shell_variables())?;
+    let settings = files.read(&project.variables)?;
 
-    let parse = |project: &mut Project| {
-        let settings = yaml::parse(&text)?;
-        if !settings["services"].is_object() && settings["include"].is_null() {
-            bail!("it has no map of `services`");
-        }
-
-        project.name(&settings)?;
-        Ok(settings)
-    };
-    let settings = parse(&mut project).map_err(|why| {
-        let possible_cause = yaml::pasting_mistake(&text).unwrap_or_default();
-        anyhow!("{}: {why:#}{possible_cause}", file.display())
-    })?;
+    if !settings["services"].is_object() && settings["include"].is_null() {
+        return Err(files.blame(&anyhow!("it has no map of `services`")));
+    }
+    project.name(&settings).map_err(|why| files.blame(&why))?;
 
     Ok((project, settings))
-}
-
-/// Whether Compose might keep a volume of `settings` because of the override file `merged`.
-fn may_protect_volumes(merged: &Path, settings: &Value) -> bool {
-    let Ok(other) = read(merged).and_then(|text| yaml::parse(&text)) else {
-        return true;
-    };
-
-    let renames = !other["name"].is_null() && other["name"] != settings["name"];
-    let has_profiles = |service: &String| !other["services"][service]["profiles"].is_null();
-    let is_redefined = |volume: &String| {
-        let keys = keys_of(&other["volumes"][volume]);
-        keys.iter().any(|key| key != "labels")
-    };
-
-    renames
-        || keys_of(&settings["services"]).iter().any(has_profiles)
-        || keys_of(&settings["volumes"]).iter().any(is_redefined)
 }
 
 /// Fails if the file seems to name its project in a way that has no effect. Compose refuses such a file.
@@ -390,44 +315,31 @@ fn started_from(
     first.parse().ok().filter(|_| is_only)
 }
 
-/// Returns the file that the user has named, with `-f` or with `COMPOSE_FILE`.
-fn named_file(given: &[PathBuf], here: &Path) -> Result<Option<PathBuf>, StartError> {
-    let mut files = if given.is_empty() {
-        files_of_variable(here)
-    } else {
-        given.to_vec()
-    };
-
-    if files.len() > 1 {
-        let why = "cluster merges no Compose files";
-        return Err(StartError::invalid(why.to_owned(), ONE_FILE));
-    }
-    Ok(files.pop())
-}
-
 /// Returns the files of `COMPOSE_FILE`, which the shell or the `.env` of this folder may set.
 fn files_of_variable(here: &Path) -> Vec<PathBuf> {
     // The reading of the Compose file reports a mistake in `.env`, and a plain `down` must work in spite of it.
     let project = Project::open(&here.join(FILE_NAMES[0]), shell_variables());
     let variables = project.map_or_else(|_| shell_variables(), |project| project.variables);
 
-    match variables.get("COMPOSE_FILE") {
-        Some(list) if !list.is_empty() => std::env::split_paths(list).collect(),
-        _ => Vec::new(),
+    let value_of = |name: &str| variables.get(name).filter(|value| !value.is_empty());
+    let separator = value_of("COMPOSE_PATH_SEPARATOR").map_or(":", String::as_str);
+
+    match value_of("COMPOSE_FILE") {
+        Some(list) => list.split(separator).map(PathBuf::from).collect(),
+        None => Vec::new(),
     }
 }
 
-fn nearest_file(here: &Path) -> Result<PathBuf, StartError> {
-    here.ancestors().find_map(file_in).ok_or_else(|| {
-        let why = "neither this folder nor one above it has a compose.yaml or a docker-compose.yml";
-        let hint = "change to your project's directory; for the built-in store, type: cluster up";
-        StartError::invalid(why.to_owned(), hint)
-    })
-}
-
-fn override_beside(file: &Path) -> Option<PathBuf> {
-    let mut overrides = OVERRIDES.iter().map(|name| file.with_file_name(name));
-    overrides.find(|path| path.is_file())
+fn nearest_files(here: &Path) -> Result<ComposeFiles, StartError> {
+    here.ancestors()
+        .find_map(ComposeFiles::in_folder)
+        .ok_or_else(|| {
+            let why =
+                "neither this folder nor one above it has a compose.yaml or a docker-compose.yml";
+            let hint =
+                "change to your project's directory; for the built-in store, type: cluster up";
+            StartError::invalid(why.to_owned(), hint)
+        })
 }
 
 fn parse_name(name: &str) -> Result<ClusterName, StartError> {

@@ -2,8 +2,8 @@
 //!
 //! `network` chooses between private networks and a shared one. `loading` then takes these steps:
 //!
-//! 1. `project`, `service` and `dockerfile` read the files, and `selection` decides which services run.
-//!    `storage` refuses the mounts that we cannot honour.
+//! 1. `files` and `merge` make one tree of the Compose files. `project`, `service` and `dockerfile` read the settings,
+//!    and `selection` decides which services run. `storage` refuses the mounts that we cannot honour.
 //! 2. `building` makes the images.
 //! 3. `container` combines each service with its image, as Docker does.
 //! 4. For private networks, `private` adds addresses and host names. For a shared network, `shared` lets `rewrite`
@@ -17,6 +17,8 @@
 mod building;
 mod container;
 mod dockerfile;
+mod files;
+mod healthcheck;
 mod hosts;
 mod keys;
 mod layers;
@@ -24,6 +26,7 @@ mod lifecycle;
 mod literals;
 mod loading;
 mod located;
+mod merge;
 mod network;
 mod paths;
 mod patterns;
@@ -55,8 +58,9 @@ use crate::external::programs::{Copier, Program, variables};
 use crate::hosts::cluster::StartError;
 use crate::os::text_file;
 pub(crate) use building::{Building, OUTDATED, forget_images};
+pub(crate) use files::ComposeFiles;
 pub(crate) use loading::{BuildOrder, BuildScope, Built, build};
-pub(crate) use located::{ComposeFile, Located, is_same_file};
+pub(crate) use located::{FoundFiles, Located, is_same_file};
 pub(crate) use network::{Mounts, PlainRun, Request};
 use project::Project;
 pub(crate) use volumes::{ImageUses, Remains, State};

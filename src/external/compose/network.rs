@@ -17,8 +17,8 @@ use crate::model::wire::programs::Networking;
 /// What the user has asked to run.
 #[derive(Clone)]
 pub(crate) struct Request {
-    /// A Compose file, or a directory that has one.
-    pub(crate) path: PathBuf,
+    /// Compose files, or a directory that has them. There is at least one.
+    pub(crate) paths: Vec<PathBuf>,
     /// Without any, each service that can run becomes a node.
     pub(crate) chosen: Vec<String>,
     pub(crate) building: Building,
@@ -46,7 +46,7 @@ pub(crate) enum Mounts {
 impl fmt::Debug for Request {
     /// Leaves out the variables, which may hold secrets.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "Request({})", self.path.display())
+        write!(f, "Request({:?})", self.paths)
     }
 }
 

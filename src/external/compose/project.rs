@@ -1,12 +1,12 @@
 //! Reads the top level of a Compose file, and keeps what its services share.
 //!
-//! A [`Project`] lives for one reading of the file. `open` reads `.env`, `read_services` reads the file, and `finish`
+//! A [`Project`] lives for one reading of the files. `open` reads `.env`, `read_services` reads the files, and `finish`
 //! makes a program of each service. On the way, every step adds its notes for the user to the project.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
-use anyhow::{Result, anyhow, bail};
+use anyhow::{Result, bail};
 use serde_json::Value;
 
 use super::keys::Level;
@@ -15,7 +15,7 @@ use super::storage::DeclaredVolume;
 use super::variables::Interpolator;
 use super::volumes::{ImageUses, Volumes};
 use super::{
-    Compose, Env, Members, PROJECT_NAME, env_file, lifecycle, read, scalars, shared, yaml,
+    Compose, ComposeFiles, Env, Members, PROJECT_NAME, env_file, lifecycle, scalars, shared,
 };
 use crate::base::text::join;
 use crate::client::registry::ClusterName;
@@ -50,8 +50,6 @@ pub(super) struct Project {
     pub(super) new_generation: Option<String>,
     /// Present if the mounts are real.
     pub(super) volumes: Option<Volumes>,
-    /// See [`yaml::pasting_mistake`]. It may be the cause of any error, so each error names it.
-    pub(super) pasting_mistake: Option<String>,
     /// See [`Compose::shared_path`].
     pub(super) shared_path: Option<String>,
 }
@@ -76,14 +74,6 @@ impl Project {
         }
         // A variable of the shell wins over one of `.env`.
         project.variables.extend(shell);
-
-        // Compose would merge such a file with `file`, and we do not.
-        for ending in ["override.yml", "override.yaml"] {
-            let merged = file.with_extension(ending);
-            if merged.is_file() {
-                project.ignored.insert(merged.display().to_string());
-            }
-        }
         Ok(project)
     }
 
@@ -95,16 +85,41 @@ impl Project {
     }
 
     /// Returns the services that run.
-    pub(super) fn read_services(&mut self, file: &Path) -> Result<Vec<DeclaredService>> {
-        let text = read(file)?;
-        self.pasting_mistake = yaml::pasting_mistake(&text);
+    pub(super) fn read_services(&mut self, files: &ComposeFiles) -> Result<Vec<DeclaredService>> {
+        let settings = files.read(&self.variables)?;
+        let unread = self.unread();
 
-        let services = self.parse_services(&text);
-        services.map_err(|why| self.in_file(file, &why))
+        let services = self.parse_services(settings);
+        services.map_err(|why| unread.files_with(&why, files).blame(&why))
     }
 
-    fn parse_services(&mut self, text: &str) -> Result<Vec<DeclaredService>> {
-        let mut file = yaml::parse(text)?;
+    /// Returns a project that reads files as this one does, whose notes are thrown away.
+    fn unread(&self) -> Project {
+        Project {
+            only_runs: self.only_runs,
+            chosen: self.chosen.clone(),
+            ..self.scratch()
+        }
+    }
+
+    /// Finds the file that brings a mistake, because merged settings do not tell where they come from. If the files
+    /// before it have another mistake, which may hide this one, they count too.
+    fn files_with(&self, mistake: &anyhow::Error, files: &ComposeFiles) -> ComposeFiles {
+        let Some((last, earlier)) = files.split_last() else {
+            return files.clone();
+        };
+
+        let settings = earlier.read(&self.variables);
+        match settings.and_then(|settings| self.unread().parse_services(settings)) {
+            Ok(_) => last,
+            Err(why) if format!("{why:#}") == format!("{mistake:#}") => {
+                self.files_with(mistake, &earlier)
+            }
+            Err(_) => files.clone(),
+        }
+    }
+
+    fn parse_services(&mut self, mut file: Value) -> Result<Vec<DeclaredService>> {
         self.check_keys(&file, Level::File)?;
         let Some(Value::Object(entries)) = file.get_mut("services").map(Value::take) else {
             bail!("it has no map of `services`");
@@ -188,10 +203,14 @@ impl Project {
         converted
     }
 
-    /// Makes a program of each of the `services`, which come from `file`.
-    pub(super) fn finish(mut self, file: &Path, services: &[DeclaredService]) -> Result<Compose> {
+    /// Makes a program of each of the `services`, which come from `files`.
+    pub(super) fn finish(
+        mut self,
+        files: &ComposeFiles,
+        services: &[DeclaredService],
+    ) -> Result<Compose> {
         let members = self.members(services);
-        let Members { nodes, beside } = members.map_err(|why| self.in_file(file, &why))?;
+        let Members { nodes, beside } = members.map_err(|why| files.blame(&why))?;
 
         Ok(Compose {
             nodes,
@@ -211,18 +230,15 @@ impl Project {
             service::check_order(services)?;
         }
         if self.is_private {
-            return self.isolate(services);
+            let members = self.isolate(services)?;
+            self.warn_of_missing_checks(&members);
+            return Ok(members);
         }
 
         Ok(Members {
             nodes: shared::nodes(services, self)?,
             beside: Vec::new(),
         })
-    }
-
-    fn in_file(&self, file: &Path, why: &anyhow::Error) -> anyhow::Error {
-        let possible_cause = self.pasting_mistake.as_deref().unwrap_or_default();
-        anyhow!("{}: {why:#}{possible_cause}", file.display())
     }
 
     /// Services usually share a Dockerfile and their settings, so a repeated note is dropped.

@@ -15,7 +15,7 @@ use serde_json::{Map, Value};
 use super::container::{Container, Unfit};
 use super::private::images;
 use super::service::{self, DeclaredService};
-use super::{Project, in_service};
+use super::{ComposeFiles, Project, in_service};
 use crate::base::shell::quote_path;
 use crate::base::text::join;
 
@@ -188,8 +188,9 @@ fn leave_out(services: Vec<NeedsDocker>, project: &mut Project) {
     }
 }
 
-/// Names the other Compose files beside `file`, or in it if it is a directory.
-pub(super) fn other_files(file: &Path) -> Option<String> {
+/// Names the other Compose files beside the main one, or in it if it is a directory.
+pub(super) fn other_files(files: &ComposeFiles) -> Option<String> {
+    let file = files.main();
     let directory = if file.is_dir() { file } else { file.parent()? };
     // The parent of a bare file name is empty, and `read_dir` needs `.` for that.
     let entries = fs::read_dir(Path::new(".").join(directory)).ok()?;
@@ -198,7 +199,7 @@ pub(super) fn other_files(file: &Path) -> Option<String> {
     for entry in entries.flatten() {
         if let Ok(name) = entry.file_name().into_string()
             && is_compose_file(&name)
-            && !file.ends_with(&name)
+            && !files.all().iter().any(|file| file.ends_with(&name))
         {
             others.push(quote_path(&directory.join(name)).to_string());
         }

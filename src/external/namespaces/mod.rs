@@ -9,7 +9,7 @@
 //! makes the networks of one cluster, and passes sockets of them to this process. It exits when this process does, and
 //! the kernel then removes the networks. `entry` joins one network, mounts the files of a [`Plan`], and becomes the
 //! program. `build_step` does the same for a command of a build, which keeps the network of the machine.
-//! `visit` does it for `exec`, beside a program that runs.
+//! `visit` does it for `exec` and for a healthcheck, beside a program that runs.
 //!
 //! Each program has two network namespaces: its own, and a *front* at the other end of its veth. `network` is this
 //! process's side of them. The kernel of a front has no route to the program, so it never refuses a connection or
@@ -41,7 +41,7 @@ use tokio::process::Command;
 pub(crate) use network::PrivateNetwork;
 pub(crate) use root::{make_mount_point, resolve_in};
 
-const OWN_EXECUTABLE: &str = "/proc/self/exe";
+pub(crate) const OWN_EXECUTABLE: &str = "/proc/self/exe";
 /// The first arguments that select the hidden modes.
 const KEEPER: &str = "(networks)";
 const ENTRY: &str = "(container)";

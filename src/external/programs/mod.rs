@@ -43,7 +43,7 @@ pub(crate) use origin::{Origin, PYTHON_CACHE};
 pub(crate) use program::{Placement, Program};
 pub(crate) use removal::AnonymousVolumes;
 pub(crate) use rewritten::{FixedPath, Part, PortUse, Rewritten, Text};
-pub(crate) use settings::{Condition, Dependency, Restart, ServiceSettings};
+pub(crate) use settings::{Condition, Dependency, Healthcheck, Restart, ServiceSettings};
 
 /// The nodes of a cluster that runs a user's programs.
 #[derive(Debug, Clone)]

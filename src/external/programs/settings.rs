@@ -1,6 +1,7 @@
 //! What a Compose file says about a service, besides its command, its variables and its files.
 
 use std::collections::BTreeMap;
+use std::hash::Hash;
 use std::time::Duration;
 
 use signal_hook::consts::SIGKILL;
@@ -23,6 +24,8 @@ pub(crate) struct ServiceSettings {
     /// By the names of the services. Some of them may be left out.
     pub(crate) dependencies: BTreeMap<String, Dependency>,
     pub(crate) restart: Restart,
+    /// Only a private network has one.
+    pub(crate) healthcheck: Option<Healthcheck>,
     /// Its `stop_signal` or `STOPSIGNAL`, as written.
     pub(crate) stop_signal: Option<String>,
     pub(crate) stop_grace: Option<Duration>,
@@ -41,6 +44,30 @@ impl ServiceSettings {
 
         let is_stop = signal == SIGKILL || signal_names::parse(stop_signal) == Some(signal);
         is_stop || self.restart == Restart::UnlessStopped
+    }
+}
+
+/// The `healthcheck` of a service, with what its image and Docker's defaults add.
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+pub(crate) struct Healthcheck {
+    /// Never empty. It begins with the shell, if the check is a script.
+    pub(crate) command: Vec<String>,
+    /// The pause before each probe.
+    pub(crate) interval: Duration,
+    pub(crate) timeout: Duration,
+    /// Failures do not count for this time after the start, until a probe passes.
+    pub(crate) start_period: Duration,
+    /// Replaces `interval` during the start period.
+    pub(crate) start_interval: Duration,
+    /// This many failures in a row make the service unhealthy.
+    pub(crate) retries: u32,
+}
+
+impl Healthcheck {
+    pub(crate) fn checksum(&self) -> u32 {
+        let mut hasher = crc32fast::Hasher::new();
+        self.hash(&mut hasher);
+        hasher.finalize()
     }
 }
 

@@ -32,6 +32,12 @@ pub(crate) struct ServiceRow {
     pub(crate) has_ended_by_itself: bool,
     /// Why it has failed, or what it lacks.
     pub(crate) problem: Option<String>,
+    /// Whether it runs and publishes a port, but does not listen behind that port yet.
+    pub(crate) is_port_closed: bool,
+    /// Null unless it runs under `cluster compose` in a private network, and has a healthcheck.
+    pub(crate) health: Option<Health>,
+    /// Changes with the settings of its healthcheck.
+    pub(crate) healthcheck_checksum: Option<u32>,
     /// The name that Docker would give its image.
     pub(crate) image: String,
     /// The start of its command.
@@ -42,6 +48,8 @@ pub(crate) struct ServiceRow {
     pub(crate) networks: Vec<String>,
     /// The services in its `depends_on`.
     pub(crate) dependencies: Vec<NodeId>,
+    /// Those of them that it requires with `service_healthy`.
+    pub(crate) healthy_dependencies: Vec<NodeId>,
     /// The volumes that a wipe of this service removes, in words.
     pub(crate) wiped_volumes: Vec<String>,
 }
@@ -82,6 +90,37 @@ impl ServiceState {
         use ServiceState::*;
 
         !matches!(self, Created | Exited | Removed)
+    }
+}
+
+/// What the healthcheck of a service has found since the service last started.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(tag = "status", rename_all = "kebab-case")]
+pub(crate) enum Health {
+    /// No probe has passed, and too few have failed.
+    Starting,
+    Healthy,
+    Unhealthy {
+        /// How the last probe has ended, with its last output.
+        why: String,
+    },
+    /// The check cannot run on this machine, so an open port counts as healthy.
+    Unchecked {
+        /// What the check lacks.
+        why: String,
+    },
+}
+
+impl Health {
+    /// Returns Docker's word, which only a check that runs can earn.
+    pub(crate) fn status(&self) -> Option<&'static str> {
+        match self {
+            Health::Starting => Some("starting"),
+            Health::Healthy => Some("healthy"),
+            Health::Unhealthy { .. } => Some("unhealthy"),
+            Health::Unchecked { .. } => None,
+        }
     }
 }
 

@@ -3,6 +3,8 @@
 //! The tests in this file use a shared network, so that they run on any system. `private_networks` has the others.
 
 mod exits;
+mod health;
+mod merging;
 mod private_networks;
 mod signals_and_sockets;
 mod starts;

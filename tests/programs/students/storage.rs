@@ -99,15 +99,21 @@ fn harmless_mistakes_keep_data() {
 }
 
 #[test]
-fn down_removes_volumes_unless_an_override_may_protect_them() {
+fn down_removes_volumes_unless_an_override_protects_them() {
     let project = Project::new(Network::Shared);
     fill_volumes(&project, &[("/data/value", "x")]);
     let file = project.read("compose.yaml");
     project.write("compose.yaml", &format!("common: &common {{}}\n{file}"));
 
-    for protecting in ["volumes: {db: {external: true}}", "name: other", "["] {
+    for (protecting, exit) in [
+        ("volumes: {db: {external: true}}", 0),
+        ("name: other", 0),
+        ("volumes: [db]", 2),
+        ("[", 2),
+    ] {
         project.write("compose.override.yaml", protecting);
-        project.exits(2, "compose down -v");
+        let said = project.exits(exit, "compose down -v");
+        assert!(!said.contains("removed: volume"), "{said}");
     }
 
     project.write("compose.override.yaml", "services: {a: {tty: true}}");

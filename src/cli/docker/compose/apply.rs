@@ -6,17 +6,17 @@
 use tracing::debug;
 
 use super::boot::{Reading, Setup};
-use super::project::{Project, RunningProject, file_of};
+use super::project::{Project, RunningProject, files_of};
 use crate::base::error_code::ErrorCode;
 use crate::base::shell::CommandLine;
 use crate::base::text::join;
-use crate::cli::docker::{Change, Nodes, network};
+use crate::cli::docker::{Nodes, REVIVE, network, services};
 use crate::cli::run::down;
 use crate::cli::run::started::Started;
 use crate::cli::shared::CliError;
 use crate::client::registry;
 use crate::external::compose::plan::{Action, Command, Names, Plan, Refusal};
-use crate::external::compose::{self, State, is_same_file};
+use crate::external::compose::{self, ComposeFiles, State, is_same_file};
 use crate::external::processes::layout::check_published_ports;
 use crate::external::programs::{Condition, Program};
 use crate::model::wire::services::{
@@ -30,6 +30,11 @@ pub(super) enum Outcome {
     NewProcess(Box<Started>),
     Changed,
     Unchanged,
+}
+
+/// Returns the services that the command of `plan` wants to run.
+pub(super) fn running_after(plan: &Plan) -> Names {
+    &plan.started() | &plan.services(&[Action::Leave])
 }
 
 impl Project {
@@ -89,7 +94,8 @@ impl Project {
 
         let cause = self.cause_for_new_process(reading, setup, running);
         if cause.is_none() && self.renew(reading, running).await? {
-            let starting = self.start_planned(&reading.plan, setup.waits_for_leader());
+            let wanted = running_after(&reading.plan);
+            let starting = self.start_planned(&reading.plan, &wanted, setup.waits_for_leader());
             return match starting.await {
                 Err(error) if setup.expects_exit => {
                     debug!(?error, "a service has ended during its start");
@@ -138,7 +144,7 @@ impl Project {
             .map(|row| row.service.clone());
         let mut remaining = &reading.plan.started() & &untouched.collect();
 
-        // Only the first start of a cluster checks the health of a dependency.
+        // The failed service may be one whose health another needs.
         let needs_health = |service: &Program| {
             let mut dependencies = service.settings.dependencies.values();
             let is_remaining = service
@@ -194,8 +200,11 @@ impl Project {
         if reading.ends_copies {
             return Some("their mounts become real");
         }
-        if !only_starts && !self.has_started(running) {
-            return Some("another file has started them");
+        let has_other_files = running
+            .files()
+            .is_some_and(|it| !it.is_same_as(&self.located.files));
+        if !only_starts && has_other_files {
+            return Some("other Compose files have started them");
         }
 
         let is_loaded = |name: &String| {
@@ -210,11 +219,10 @@ impl Project {
         (!fits).then_some(OTHER_SHAPE)
     }
 
-    /// Whether the cluster reads the file of this command.
+    /// Whether the cluster reads the main file of this command.
     pub(super) fn has_started(&self, running: &RunningProject) -> bool {
-        let options = registry::start_options(&running.cluster.state);
-        let file = options.as_ref().and_then(file_of);
-        file.is_none_or(|file| is_same_file(&file, &self.located.file))
+        let files = running.files();
+        files.is_none_or(|files| is_same_file(files.main(), self.located.files.main()))
     }
 
     /// Lets the cluster prepare the containers. Returns false if it cannot, and has changed nothing.
@@ -246,7 +254,7 @@ impl Project {
         }
         if !restarted.is_empty() {
             self.note(&format!(
-                "started again with the present files of their bind mounts: {}",
+                "started again with their present settings and mounted files: {}",
                 join(&restarted, ", ")
             ));
         }
@@ -277,25 +285,34 @@ impl Project {
         self.describe_orphans(state, plan);
     }
 
-    /// Starts the services that must run after `plan`, and do not.
-    pub(super) async fn start_planned(&self, plan: &Plan, wait: bool) -> Result<Outcome, CliError> {
+    /// Starts the services that must run after `plan`, and do not. `service_healthy` counts for those of `awaited`.
+    pub(super) async fn start_planned(
+        &self,
+        plan: &Plan,
+        awaited: &Names,
+        wait: bool,
+    ) -> Result<Outcome, CliError> {
         let running = self.running().await?;
         let running = running.ok_or_else(|| CliError::no_cluster("the project has stopped"))?;
 
-        let wanted = &plan.started() | &plan.services(&[Action::Leave]);
-        let names = Vec::from_iter(&wanted - &running.active());
+        let names = Vec::from_iter(&running_after(plan) - &running.active());
         if names.is_empty() {
             self.await_leader(&running.cluster, wait).await?;
             return Ok(Outcome::Unchanged);
         }
 
         let nodes = running.choose(&Nodes { names, wait }, |_| true).await;
-        nodes.apply(Change::Start, &self.global).await?;
+        let awaited = running.ids_of(awaited);
+        services::change_after_health(&nodes.request(REVIVE), &awaited, &self.global).await?;
         Ok(Outcome::Changed)
     }
 }
 
 impl RunningProject {
+    fn files(&self) -> Option<ComposeFiles> {
+        files_of(&registry::start_options(&self.cluster.state)?)
+    }
+
     /// Returns the ports for clients that the end of this process frees.
     fn ports(&self) -> Vec<u16> {
         let published = self.services.iter().flat_map(|row| &row.ports);

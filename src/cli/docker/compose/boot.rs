@@ -91,6 +91,21 @@ fn flag(name: &str, value: impl Into<OsString>) -> OsString {
     flag
 }
 
+/// The record of a container does not cover its healthcheck, so only the running cluster knows that it has another one.
+fn restart_for_other_checks(plan: &mut Plan, spec: &EngineSpec, running: &RunningProject) {
+    for program in spec.services() {
+        let name = program.alias.unwrap_or_default();
+        let wanted = program.settings.healthcheck.map(|check| check.checksum());
+        let loaded = running.row(&name).map(|row| row.healthcheck_checksum);
+
+        if loaded.is_some_and(|loaded| loaded != wanted)
+            && let Some(action @ (Action::Leave | Action::Start)) = plan.actions.get_mut(&name)
+        {
+            *action = Action::Restart;
+        }
+    }
+}
+
 impl Project {
     /// Returns those `--services` of an earlier start that the file still has.
     pub(super) fn nodes_of(&self, options: Option<&StartOptions>) -> Vec<String> {
@@ -162,7 +177,10 @@ impl Project {
 
         // A note may say why a service is missing.
         let plan = self.plan(&state, command);
-        let plan = plan.inspect_err(|_| self.print_notes(&notes))?;
+        let mut plan = plan.inspect_err(|_| self.print_notes(&notes))?;
+        if let (Command::Up(_), Some(running)) = (command, running) {
+            restart_for_other_checks(&mut plan, &spec, running);
+        }
 
         Ok(Reading {
             spec,
@@ -177,7 +195,7 @@ impl Project {
 
     pub(super) fn request(&self, setup: &Setup, mounts: Mounts) -> Request {
         Request {
-            path: self.located.file.clone(),
+            paths: self.located.files.all().to_vec(),
             chosen: setup.nodes.clone(),
             building: setup.building,
             variables: compose::shell_variables(),
@@ -279,7 +297,10 @@ impl Project {
         let Reading { spec, state, .. } = reading;
         let located = &self.located;
 
-        for note in located.volumes.prepare(spec, &located.file, state, plan)? {
+        for note in located
+            .volumes
+            .prepare(spec, located.files.main(), state, plan)?
+        {
             self.note(&note);
         }
         self.report(state, plan);
@@ -334,10 +355,12 @@ impl Project {
             flag("cluster", self.name()),
             flag("plain-run", self.name()),
             flag("control-port", "0"),
-            flag("compose", &self.located.file),
             flag("data-dir", self.located.volumes.data()),
             flag("network", network.name()),
         ];
+
+        let files = self.located.files.all().iter();
+        words.extend(files.map(|file| flag("compose", file)));
         if mounts == Mounts::Real {
             words.push(flag("volumes-of", self.name()));
         }

@@ -12,10 +12,11 @@
 //! the remaining ones. An *orphan* is a container whose service is no longer in the Compose file.
 //!
 //! - If the set of services, ports or mounts changes, `up` restarts all running services, which keep their files. It
-//!   does the same if a second Compose file changes a service. Orphans and services with an inactive profile then stop.
+//!   does the same if another list of Compose files changes a service. Orphans and services with an inactive profile then stop.
 //!   `up SERVICE` fails in that case if the settings of another running service have changed too.
 //! - A change of `dockerfile`, `target` or `external` recreates a container. A change of an ignored setting does not. A
-//!   new key for a volume does not either, if the volume keeps its full name.
+//!   new key for a volume does not either, if the volume keeps its full name. A changed healthcheck restarts its
+//!   service, which keeps its files.
 //! - A new container gets the latest image with the same `build`. An image that Docker would pull, although another
 //!   service builds it, is built.
 //! - A Dockerfile without a `RUN` has no stored image, so a new container gets the present files of the context. So
@@ -29,10 +30,12 @@
 //! - `down -v` also removes the anonymous volumes that the earlier containers of its services have left.
 //! - While its container or a successor exists, an anonymous mount that the user removes and restores gets its data
 //!   back. A new anonymous volume never takes over the data of a named volume or a bind mount that had the same target.
-//! - `up -d` waits up to 30 s for the published ports to open.
+//! - `up -d` waits up to 30 s for the published port of each service to open. With `--wait`, a closed one is a failure.
+//! - A healthcheck cannot see the processes of its service. A pause leaves the health as it is.
+//! - On a running project, a start does not wait for a `service_healthy` with `required: false`.
 //! - The log of a service merges standard error into standard output, and ends with `down` or Ctrl-C.
 //!   It keeps the last 256 KiB of output.
-//! - In `ps --format json`, `ExitCode` is a string. `ps` never shows `(healthy)`, because no health check runs.
+//! - In `ps --format json`, `ExitCode` is a string.
 
 mod abort;
 mod apply;
@@ -100,7 +103,8 @@ pub(super) enum Dialect {
 #[derive(Parser)]
 #[command(name = "cluster compose", bin_name = "cluster compose", no_binary_name = true, about = None)]
 struct Line {
-    /// Compose file [default: found in the current directory or the nearest parent]
+    /// Compose file; repeat to merge several [default: found in the current directory or the nearest parent, with its
+    /// override file]
     #[arg(short, long, value_name = "FILE")]
     file: Vec<PathBuf>,
     /// Project name [default: the name of the project directory]

@@ -22,7 +22,7 @@ use crate::cli::shared::{CliError, GlobalArgs, out, target};
 use crate::client::registry::stopped::StartOptions;
 use crate::client::registry::{self, ClusterName};
 use crate::external::compose::plan::{File, Names};
-use crate::external::compose::{self, BuildOrder, Built, ComposeFile, Located, State};
+use crate::external::compose::{self, BuildOrder, Built, ComposeFiles, FoundFiles, Located, State};
 use crate::hosts::cluster::StartError;
 use crate::model::wire::programs::Networking;
 use crate::model::wire::services::{ServiceRow, ServiceState};
@@ -55,18 +55,18 @@ pub(super) fn values_of<'a>(
     flags.filter_map(move |flag| flag.strip_prefix(&start))
 }
 
-/// Returns the Compose file with which a cluster was started.
-pub(super) fn file_of(options: &StartOptions) -> Option<PathBuf> {
-    let path = options.folder.join(values_of(options, "compose").next()?);
-    Some(compose::file_in(&path).unwrap_or(path))
+/// Returns the Compose files with which a cluster was started.
+pub(super) fn files_of(options: &StartOptions) -> Option<ComposeFiles> {
+    let paths = values_of(options, "compose").map(|path| options.folder.join(path));
+    ComposeFiles::of_paths(&Vec::from_iter(paths))
 }
 
-/// Returns the running clusters with their Compose files.
+/// Returns the running clusters with their main Compose files.
 pub(super) fn running_files() -> Vec<(String, PathBuf)> {
     let running = registry::list().unwrap_or_default().into_iter();
     let with_files = running.filter_map(|state| {
-        let file = file_of(&registry::start_options(&state)?)?;
-        Some((state.name, file))
+        let files = files_of(&registry::start_options(&state)?)?;
+        Some((state.name, files.main().to_owned()))
     });
     with_files.collect()
 }
@@ -77,18 +77,19 @@ pub(super) fn clean_up_and_locate(
     name: Option<ClusterName>,
     running: &[(String, PathBuf)],
 ) -> Result<Located, StartError> {
-    let file = ComposeFile::find(given_files)?;
+    let files = FoundFiles::find(given_files)?;
 
     // The settings may have passwords, so they go even if the file does not tell a valid name.
-    file.remove_left_settings();
+    files.remove_left_settings();
 
-    Located::find(file, name, running)
+    Located::find(files, name, running)
 }
 
 /// Returns the folder of the Compose file with which a cluster was started.
 fn folder_of(options: &StartOptions) -> Option<PathBuf> {
-    let file = file_of(options)?;
-    let folder = if file.is_dir() { &file } else { file.parent()? };
+    let files = files_of(options)?;
+    let file = files.main();
+    let folder = if file.is_dir() { file } else { file.parent()? };
     Some(folder.canonicalize().unwrap_or(folder.to_owned()))
 }
 
@@ -97,11 +98,11 @@ impl Project {
         self.located.name.as_str()
     }
 
-    /// Names the Compose file for the user.
+    /// Names the Compose files for the user.
     pub(super) fn file_name(&self) -> String {
-        let file = &self.located.file;
         let here = std::env::current_dir().unwrap_or_default();
-        quote_path(file.strip_prefix(here).unwrap_or(file))
+        let name = |file: &PathBuf| quote_path(file.strip_prefix(&here).unwrap_or(file));
+        join(self.located.files.all().iter().map(name), " + ")
     }
 
     pub(super) fn note(&self, text: &str) {
@@ -367,8 +368,6 @@ impl Project {
     }
 
     fn build_all(&self, services: &[String], uses_cache: bool) -> Result<(), CliError> {
-        self.located.refuse_override()?;
-
         let order = BuildOrder {
             services,
             no_deps: true,

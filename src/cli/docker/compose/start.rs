@@ -6,9 +6,9 @@
 use std::ffi::OsString;
 
 use super::Dialect;
-use super::apply::Outcome;
+use super::apply::{Outcome, running_after};
 use super::boot::Setup;
-use super::project::{Project, RunningProject, clean_up_and_locate, file_of, values_of};
+use super::project::{Project, RunningProject, clean_up_and_locate, files_of, values_of};
 use crate::cli::docker::{Change, Nodes};
 use crate::cli::run::detach::Awaited;
 use crate::cli::run::started::Place;
@@ -90,11 +90,11 @@ impl Project {
         global: &GlobalArgs,
     ) -> Result<Option<Project>, CliError> {
         let name = values_of(options, "plain-run").find_map(|name| name.parse().ok());
-        let Some((name, file)) = name.zip(file_of(options)) else {
+        let Some((name, files)) = name.zip(files_of(options)) else {
             return Ok(None);
         };
 
-        let given_files = vec![file];
+        let given_files = files.all().to_vec();
         Ok(Some(Project {
             located: clean_up_and_locate(&given_files, Some(name), &[])?,
             given_files,
@@ -200,7 +200,12 @@ impl Project {
         self.warn_of_other_settings(&plan.started(), &state);
         self.located.volumes.note_done(&state, &plan, None)?;
         drop(turn);
-        if let Outcome::Unchanged = self.start_planned(&plan, nodes.wait).await? {
+
+        let awaited = match self.dialect {
+            Dialect::Cluster => Names::new(),
+            Dialect::Docker => running_after(&plan),
+        };
+        if let Outcome::Unchanged = self.start_planned(&plan, &awaited, nodes.wait).await? {
             self.note("no service needs this change");
         }
         Ok(())

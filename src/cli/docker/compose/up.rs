@@ -10,23 +10,23 @@ use clap::Args;
 use tokio::time::sleep;
 
 use super::abort::{self, Abort};
-use super::apply::Outcome;
+use super::apply::{Outcome, running_after};
 use super::boot::{Reading, Setup};
 use super::project::{Project, RunningProject};
 use crate::base::debug_log::OrLog;
 use crate::base::error_code::ErrorCode;
-use crate::cli::docker::Grace;
+use crate::cli::docker::{Grace, readiness};
 use crate::cli::run::detach::Awaited;
 use crate::cli::run::started::Place;
 use crate::cli::run::turn;
 use crate::cli::shared::subject_args::Contract;
 use crate::cli::shared::target::RunningCluster;
-use crate::cli::shared::{CliError, boot_errors, target};
+use crate::cli::shared::{CliError, boot_errors, out, target};
 use crate::client::registry::{self, Turn};
-use crate::external::compose::plan::{self, Action, Command, Plan};
+use crate::external::compose::plan::{self, Action, Command};
 use crate::external::compose::{BuildOrder, Building, OUTDATED};
 use crate::model::wire::programs::{Networking, ProjectStart};
-use crate::model::wire::services::{ServiceRow, ServiceState};
+use crate::model::wire::services::{Health, ServiceRow, ServiceState};
 
 pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// Docker first looks at the services after this time, so a program that fails at once has ended by then.
@@ -40,7 +40,8 @@ pub(super) struct Up {
     /// Rebuild before starting
     #[arg(long)]
     build: bool,
-    /// Like -d, but fail if a service has crashed, and wait for a leader if the nodes have roles
+    /// Like -d, but wait for healthchecks, and for a leader if the nodes have roles; fail if a service has crashed, is
+    /// unhealthy, or has not opened its published port
     #[arg(long)]
     wait: bool,
     /// Stop all services when one of them exits, and return its exit code
@@ -132,7 +133,6 @@ async fn have_all_started(cluster: &RunningCluster) -> Result<bool, CliError> {
 impl Project {
     /// Gives the `turn` back once the project runs, because the rest may wait for ever.
     pub(super) async fn up(&self, args: &Up, turn: Option<Turn>) -> Result<(), CliError> {
-        self.located.refuse_override()?;
         self.refuse_other_cluster()?;
         args.check_exit_code_from(&self.located.service_names())?;
 
@@ -179,8 +179,7 @@ impl Project {
         let warnings = volumes.note_build_of(&mut reading.state, &args.command(), &reading.plan)?;
         reading.notes.extend(warnings);
 
-        let wanted =
-            Vec::from_iter(&reading.plan.started() | &reading.plan.services(&[Action::Leave]));
+        let wanted = Vec::from_iter(running_after(&reading.plan));
         args.check_exit_code_from(&wanted)?;
 
         let outcome = self.apply(&reading, &setup, running).await?;
@@ -210,31 +209,65 @@ impl Project {
 
         // A `down` that waits for the turn would end the cluster before it answers.
         let has_started = have_all_started(&cluster).await?;
+        let mut rows = cluster.services().await?;
+        rows.retain(|row| wanted.contains(&row.service));
         drop(turn);
 
         if !has_started {
             self.await_all_starts(&cluster).await?;
+            rows = readiness::refresh(&rows, &cluster).await?;
         }
         if args.wait {
-            self.refuse_crashes(&reading.plan, &cluster).await?;
+            self.require_readiness(rows, &cluster).await?;
+        } else {
+            self.await_ports(rows, &cluster).await?;
         }
         Ok(0)
     }
 
-    /// Fails if a service of the `plan` has ended with an error. As in Docker, the others run on.
-    async fn refuse_crashes(&self, plan: &Plan, cluster: &RunningCluster) -> Result<(), CliError> {
+    /// Names each of `rows` whose port stays closed.
+    async fn await_ports(
+        &self,
+        rows: Vec<ServiceRow>,
+        cluster: &RunningCluster,
+    ) -> Result<(), CliError> {
+        let rows = readiness::settle(rows, readiness::awaits_port, cluster, &self.global).await?;
+        self.warn_of_unchecked(&rows);
+
+        for row in &rows {
+            if let Some(closed) = readiness::describe_closed_port(row) {
+                let logs = self.command_line().arg("logs").operand(&row.service);
+                out::warn(&format!("warning: {closed}; to see why: {logs}"));
+            }
+        }
+        Ok(())
+    }
+
+    fn warn_of_unchecked(&self, rows: &[ServiceRow]) {
+        let is_unchecked = |row: &&ServiceRow| matches!(row.health, Some(Health::Unchecked { .. }));
+
+        let unchecked = rows.iter().filter(is_unchecked);
+        for warning in unchecked.filter_map(readiness::health_warning) {
+            out::warn(&warning);
+        }
+    }
+
+    /// Fails if one of `rows` does not become ready. As in Docker, the services run on.
+    async fn require_readiness(
+        &self,
+        rows: Vec<ServiceRow>,
+        cluster: &RunningCluster,
+    ) -> Result<(), CliError> {
+        let is_pending =
+            |row: &ServiceRow| readiness::awaits_port(row) || readiness::awaits_health(row);
+        let rows = readiness::settle(rows, is_pending, cluster, &self.global).await?;
+
         sleep(CRASH_DELAY).await;
+        let rows = readiness::refresh(&rows, cluster).await?;
+        self.warn_of_unchecked(&rows);
 
-        let mut services = cluster.services().await?;
-        services.retain(|row| plan.actions.contains_key(&row.service));
-
-        let crash = |row: &ServiceRow| {
-            let has_ended = row.has_ended_by_itself || row.state == ServiceState::Restarting;
-            let code = row.exit_code.filter(|code| has_ended && *code != 0)?;
-            Some(format!("container {} exited ({code})", row.container))
-        };
-        let crashes = Vec::from_iter(services.iter().filter_map(crash));
-        if crashes.is_empty() {
+        let failures = readiness::failures(&rows);
+        if failures.is_empty() {
             return Ok(());
         }
 
@@ -243,7 +276,7 @@ impl Project {
         if self.located.volumes.stored_network() == Some(Networking::Shared) {
             hint += "; the shared network is a possible cause";
         }
-        Err(CliError::new(ErrorCode::BootFailed, crashes.join("; ")).hint(hint))
+        Err(CliError::new(ErrorCode::BootFailed, failures.join("; ")).hint(hint))
     }
 
     pub(super) fn refuse_other_cluster(&self) -> Result<(), CliError> {

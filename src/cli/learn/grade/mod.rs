@@ -220,7 +220,7 @@ impl Grade {
         let compose = &self.program.compose;
         let count = program.listed_nodes().map_or(MIN_NODES, <[_]>::len);
         if let Some(file) = compose
-            .as_ref()
+            .first()
             .filter(|_| count < MIN_NODES && self.checks.is_none())
         {
             let file = file.display();

@@ -18,6 +18,7 @@ use std::sync::Arc;
 use anyhow::{Result, anyhow, bail};
 
 use super::dockerfile::{self, BIN_DIRECTORIES, Copied, Image};
+use super::healthcheck::NOT_IN_SHARED_NETWORK;
 use super::private::images::Server;
 use super::service::DeclaredService;
 use super::{Env, Project, paths, status_route};
@@ -109,6 +110,10 @@ impl Container {
         container.place_data(project);
         container.hide_below_empty_mounts(service);
 
+        if !project.is_private && container.settings.healthcheck.take().is_some() {
+            project.note(NOT_IN_SHARED_NETWORK.to_owned());
+        }
+
         container.settings.has_port = container.port.is_some();
         container.settings.may_have_status =
             project.only_runs && status_route::may_exist(service, &container);
@@ -132,6 +137,7 @@ impl Container {
 
         let mut settings = service.settings.clone();
         settings.stop_signal = settings.stop_signal.or(image.stop_signal.clone());
+        settings.healthcheck = service.healthcheck.over(&image.healthcheck, &image.shell);
 
         Ok(Container {
             name: service.name.clone(),

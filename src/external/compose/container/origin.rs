@@ -2,10 +2,12 @@
 //!
 //! The records of stopped projects have these hashes. So a change of what they cover replaces the user's containers.
 
+use std::fmt::Debug;
 use std::hash::Hash;
 
 use crc32fast::Hasher;
 use serde_json::{Value, json};
+use tracing::debug;
 
 use super::{Container, Unfit};
 use crate::external::compose::Project;
@@ -25,10 +27,29 @@ pub(super) fn of(
         return Origin::default();
     }
 
+    let configuration = configuration(service, project);
+    log_settings(service, &configuration);
+
     Origin {
         image: hash_image(service, image, files),
-        configuration: digest(&configuration(service, project)),
+        configuration: digest(&configuration),
     }
+}
+
+/// `scripts/bench merge` compares these lines for two spellings of a project. They have hashes, because a value may be
+/// a secret.
+fn log_settings(service: &DeclaredService, configuration: &Value) {
+    let hash = |setting: &dyn Debug| digest(&format!("{setting:?}").into());
+    let build = service.build.as_ref();
+
+    debug!(
+        service = service.name,
+        configuration = digest(configuration),
+        build = hash(&build.map(|build| (&build.original_context, &build.args))),
+        dependencies = hash(&service.settings.dependencies),
+        healthcheck = hash(&service.healthcheck),
+        "the file has these settings"
+    );
 }
 
 impl Container {

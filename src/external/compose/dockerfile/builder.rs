@@ -7,7 +7,7 @@ use anyhow::{Context, Result, bail};
 
 use super::steps::{Action, Step};
 use super::syntax::{Instruction, exec_form, first_word, split_flags};
-use super::{Dockerfile, Image};
+use super::{Dockerfile, Image, healthcheck};
 use crate::external::compose::service::Build;
 use crate::external::compose::{Env, paths};
 use crate::external::programs::variables::Interpolator;
@@ -74,7 +74,8 @@ impl<'a> Builder<'a> {
                 self.image.stop_signal = self.value(text).ok();
                 self.image.ignored.insert(keyword.to_owned());
             }
-            "HEALTHCHECK" | "LABEL" | "MAINTAINER" | "ONBUILD" => {
+            "HEALTHCHECK" => self.image.healthcheck = healthcheck::read(text)?,
+            "LABEL" | "MAINTAINER" | "ONBUILD" => {
                 self.image.ignored.insert(keyword.to_owned());
             }
             _ => bail!("unknown instruction {keyword:.40}"),

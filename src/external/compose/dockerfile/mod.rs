@@ -2,7 +2,7 @@
 //!
 //! `syntax` splits the text into instructions. The `builder` applies them one after the other, and makes an [`Image`]
 //! for each stage. `values` removes the quotes from their arguments, and fills in the variables. `mode` reads
-//! the value of `--chmod`.
+//! the value of `--chmod`, and `healthcheck` the arguments of `HEALTHCHECK`.
 //!
 //! An [`Image`] describes its files in two ways. A build in namespaces performs its `steps`. Without such a build,
 //! `copies` finds each file in the user's project, and `build_lines` says which commands the user must run there.
@@ -10,6 +10,7 @@
 mod build_lines;
 mod builder;
 mod copies;
+mod healthcheck;
 pub(super) mod mode;
 pub(super) mod steps;
 mod syntax;
@@ -21,6 +22,7 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context, Result, bail};
 
 use super::Env;
+use super::healthcheck::DeclaredCheck;
 use super::service::Build;
 use builder::Builder;
 use mode::Mode;
@@ -79,6 +81,7 @@ pub(super) struct Image {
     pub(super) has_own_runs: bool,
     pub(super) ignored: BTreeSet<String>,
     pub(super) stop_signal: Option<String>,
+    pub(super) healthcheck: DeclaredCheck,
     /// The home directory of its `USER`, unless that is root. Only one user exists, but programs look for this folder.
     pub(super) home: Option<String>,
     /// The image that the first `FROM` of this stage names.
@@ -88,7 +91,7 @@ pub(super) struct Image {
     /// The index of this stage in [`Dockerfile::stages`].
     position: usize,
     pub(super) args: Env,
-    shell: Vec<String>,
+    pub(super) shell: Vec<String>,
     /// Whether this stage itself has a `CMD`. `ENTRYPOINT` removes only an inherited one.
     has_own_command: bool,
 }

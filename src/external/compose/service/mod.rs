@@ -17,6 +17,7 @@ use anyhow::{Result, bail};
 use serde_json::Value;
 
 use super::building::BuiltImage;
+use super::healthcheck::DeclaredCheck;
 use super::keys::Level;
 use super::storage::{self, Findings, Storage};
 use super::{Env, Project, lifecycle, scalars, words};
@@ -24,8 +25,8 @@ use crate::base::text::join;
 use crate::external::programs::ServiceSettings;
 pub(crate) use builds::ImageName;
 pub(super) use builds::{separate_rival_builds, share_builds};
-use values::texts;
-pub(super) use values::{items, text};
+pub(super) use ports::port_identity;
+pub(super) use values::{items, text, texts};
 pub(super) use volumes::warn_of_shared_volumes;
 
 /// A service as the Compose file declares it, before it is combined with its image.
@@ -49,6 +50,7 @@ pub(super) struct DeclaredService {
     pub(super) findings: Findings,
     pub(super) settings: ServiceSettings,
     /// Only a private network uses the rest.
+    pub(super) healthcheck: DeclaredCheck,
     pub(super) is_node: bool,
     pub(super) hostname: String,
     pub(super) addresses: Vec<Ipv4Addr>,
@@ -143,6 +145,7 @@ impl DeclaredService {
             volumes,
             tmpfs,
             findings,
+            healthcheck: DeclaredCheck::of_service(entry, project)?,
             hostname: text(entry, "hostname")?.unwrap_or(name.to_owned()),
             links: texts(entry, "links")?,
             image: text(entry, "image")?,

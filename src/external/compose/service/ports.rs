@@ -19,6 +19,19 @@ pub(super) fn read(entry: &Value, project: &mut Project) -> Result<Vec<Port>> {
     Ok(ports)
 }
 
+/// Returns a text that is equal for all spellings of one item, or `None` if the item has a mistake.
+pub(in crate::external::compose) fn port_identity(item: &Value) -> Option<String> {
+    let short = short_spelling(item).ok()?;
+    let (mapping, protocol) = short.split_once('/').unwrap_or((&short, "tcp"));
+
+    let mut fields = mapping.rsplitn(3, ':');
+    let target = fields.next()?;
+    let published = fields.next().unwrap_or_default();
+    let address = fields.next().unwrap_or("0.0.0.0").trim_matches(['[', ']']);
+
+    Some(format!("{address}:{published}:{target}/{protocol}").to_lowercase())
+}
+
 fn short_spelling(item: &Value) -> Result<String> {
     if !item.is_object() {
         return scalar(item, "ports");

@@ -11,7 +11,7 @@ pub(in crate::external::compose) fn items(value: &Value) -> &[Value] {
     }
 }
 
-pub(super) fn texts(entry: &Value, key: &str) -> Result<Vec<String>> {
+pub(in crate::external::compose) fn texts(entry: &Value, key: &str) -> Result<Vec<String>> {
     let items = items(&entry[key]);
     items.iter().map(|item| scalar(item, key)).collect()
 }

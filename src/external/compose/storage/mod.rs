@@ -14,25 +14,23 @@ mod declared;
 mod findings;
 mod mounts;
 
-use std::path::Path;
-
 use anyhow::{Result, bail};
 use serde_json::json;
 use tracing::debug;
 
 use super::service::{DeclaredService, Volume};
 use super::volumes::Volumes;
-use super::{PROJECT_NAME, Project};
+use super::{ComposeFiles, PROJECT_NAME, Project};
 use crate::external::programs::Source;
 pub(super) use declared::DeclaredVolume;
 pub(super) use findings::Findings;
 pub(super) use mounts::{Storage, read};
 
 impl Project {
-    /// Call this before a build or a mount changes anything. The `services` come from `file`.
+    /// Call this before a build or a mount changes anything. The `services` come from `files`.
     pub(super) fn check_storage(
         &mut self,
-        file: &Path,
+        files: &ComposeFiles,
         services: &[DeclaredService],
     ) -> Result<()> {
         let mut objections = Vec::new();
@@ -55,7 +53,7 @@ impl Project {
         if self.only_runs
             && let Some(first) = objections.first()
         {
-            bail!("{}: {first}{}", file.display(), self.remark_on_data());
+            bail!("{files}: {first}{}", self.remark_on_data());
         }
 
         // No service that runs depends on the other mistakes.

@@ -784,7 +784,7 @@ fn only_chosen_services_run_and_the_other_files_are_named() {
     }
     let chosen = |name: &str| {
         let request = Request {
-            path: project.path().to_owned(),
+            paths: vec![project.path().to_owned()],
             chosen: vec![name.to_owned()],
             building: Building::No,
             variables: Env::new(),
@@ -816,6 +816,7 @@ fn load_with(path: &Path, shell: Env, chosen: &[String]) -> Result<Compose, Stri
     let mut project = Project::open(path, shell).map_err(as_text)?;
     project.chosen = chosen.to_vec();
 
-    let services = project.read_services(path).map_err(as_text)?;
-    project.finish(path, &services).map_err(as_text)
+    let files = ComposeFiles::only(path);
+    let services = project.read_services(&files).map_err(as_text)?;
+    project.finish(&files, &services).map_err(as_text)
 }

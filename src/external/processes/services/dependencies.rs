@@ -1,4 +1,4 @@
-//! Lets a service wait for its `depends_on`. No healthcheck runs, so an open port counts as health.
+//! Lets a service wait for its `depends_on`. Where no healthcheck runs, an open port counts as healthy.
 
 use std::time::Duration;
 
@@ -7,7 +7,7 @@ use tokio::time::timeout;
 use super::{ProblemKind, TrackedService};
 use crate::external::processes::node::Environment;
 use crate::external::programs::Condition;
-use crate::model::wire::services::ServiceState;
+use crate::model::wire::services::{Health, ServiceState};
 
 /// Docker takes a while to start the next container, and many projects rely on that. So a service waits until its
 /// dependency listens, but not for longer than this: the dependency may in turn wait for the service.
@@ -72,19 +72,41 @@ impl Environment {
             }
             Condition::Completed if self.has_runner(other) => self.await_success(other).await,
             // A node of a judge never completes.
-            Condition::Healthy | Condition::Completed => {
+            Condition::Completed => {
                 let settled = self.await_service(other, TrackedService::has_settled).await;
-                let has_finished =
-                    settled.state == ServiceState::Exited && settled.exit_code == Some(0);
-                if condition == Condition::Healthy && has_finished {
-                    let name = settled.name();
-                    return Err(format!(
-                        "it waits for the health of {name}, which has exited with 0"
-                    ));
-                }
-
                 check(&settled, "the health")
             }
+            Condition::Healthy => self.await_health(other).await,
+        }
+    }
+
+    async fn await_health(&self, other: usize) -> Result<(), String> {
+        let has_result = |service: &TrackedService| match service.health {
+            Some(Health::Starting) => false,
+            Some(Health::Healthy | Health::Unhealthy { .. }) => true,
+            Some(Health::Unchecked { .. }) | None => service.has_settled(),
+        };
+        let settled = self.await_service(other, has_result).await;
+        let failed = |how: String| format!("it waits for the health of {}, {how}", settled.name());
+        let unhealthy = |why: String| failed(format!("which is unhealthy: {why}"));
+
+        match &settled.health {
+            // It may have failed before its `restart` gave it another run.
+            Some(Health::Healthy) => return Ok(()),
+            Some(Health::Unhealthy { why }) => return Err(unhealthy(why.clone())),
+            _ => check(&settled, "the health")?,
+        }
+
+        let has_check = settled.description.settings.healthcheck.is_some();
+        match (settled.state, settled.exit_code) {
+            (ServiceState::Exited | ServiceState::Restarting, Some(code)) if has_check => {
+                Err(failed(format!("which has exited with {code}")))
+            }
+            (ServiceState::Exited, Some(0)) => Err(failed("which has exited with 0".to_owned())),
+            (ServiceState::Running, _) if !self.spec.only_runs() => {
+                self.probe_until_healthy(other).await.map_err(unhealthy)
+            }
+            _ => Ok(()),
         }
     }
 

@@ -11,11 +11,14 @@
 //!
 //! This file has the table of all states. `dependencies` and `boot` wait for changes in it, and `rows` shows it. `api`
 //! finds out whether the nodes have roles, `replace` gives a service new files, and `exits` keeps each end.
+//! `health` runs the healthchecks, with `probe`.
 
 mod api;
 mod boot;
 mod dependencies;
 mod exits;
+mod health;
+mod probe;
 mod replace;
 mod rows;
 mod runner;
@@ -29,7 +32,7 @@ use tracing::debug;
 use crate::base::types::NodeId;
 use crate::external::processes::node::Environment;
 use crate::external::programs::{Condition, Program};
-use crate::model::wire::services::ServiceState;
+use crate::model::wire::services::{Health, ServiceState};
 
 use exits::Exits;
 pub(crate) use replace::Rereader;
@@ -59,6 +62,8 @@ pub(super) struct TrackedService {
     /// How often `restart` has started it since the user did.
     restarts: u32,
     port: PortHistory,
+    /// Present while it runs under `cluster compose` with a healthcheck.
+    health: Option<Health>,
     problem: Option<Problem>,
     /// What a command that waits for the lock of the slot is going to do.
     wish: Option<Wish>,
@@ -116,9 +121,16 @@ impl TrackedService {
             exit_code: None,
             restarts: 0,
             port: PortHistory::Unknown,
+            health: None,
             problem: None,
             wish: None,
         }
+    }
+
+    fn start(&mut self) {
+        self.state = ServiceState::Starting;
+        self.wish = None;
+        self.since = SystemTime::now();
     }
 
     /// Returns its key in the Compose file.
@@ -140,11 +152,18 @@ impl TrackedService {
             .is_some_and(|problem| problem.kind == kind)
     }
 
+    fn is_port_closed(&self) -> bool {
+        let is_starting = self.state == ServiceState::Starting && self.is_published();
+        is_starting || self.has_problem(ProblemKind::Closed)
+    }
+
     /// Whether a wait would show nothing more about its start.
     fn has_settled(&self) -> bool {
         use ServiceState::*;
 
-        !matches!(self.state, Waiting | Starting | Restarting) || self.restarts >= AWAITED_RESTARTS
+        let is_unhealthy = matches!(self.health, Some(Health::Unhealthy { .. }));
+        let is_hopeless = is_unhealthy || self.restarts >= AWAITED_RESTARTS;
+        !matches!(self.state, Waiting | Starting | Restarting) || is_hopeless
     }
 }
 
@@ -178,6 +197,9 @@ impl Services {
 
             let before = service.state;
             change(service);
+            if !service.state.has_process() {
+                service.health = None;
+            }
             if service.state != before {
                 debug!(
                     service = service.name(),
@@ -204,11 +226,7 @@ impl Services {
     }
 
     pub(super) fn note_start(&self, position: usize) {
-        self.change(position, |service| {
-            service.state = ServiceState::Starting;
-            service.wish = None;
-            service.since = SystemTime::now();
-        });
+        self.change(position, TrackedService::start);
     }
 
     pub(super) fn announce(&self, position: usize, wish: Wish) {
@@ -288,8 +306,9 @@ impl Environment {
             let dependency = dependencies.get(service.name());
             dependency.is_some_and(|dependency| dependency.condition == Condition::Healthy)
         };
-        let is_needed =
-            all.iter().any(needs_health) || self.is_node(position) && self.may_have_api();
+        // The port stands in for the health until a check has passed.
+        let is_awaited = all.iter().any(needs_health) && service.health != Some(Health::Healthy);
+        let is_needed = is_awaited || self.is_node(position) && self.may_have_api();
 
         service.is_published() || is_server || description.settings.has_port && is_needed
     }

@@ -5,9 +5,10 @@ use crate::base::text::{cut, rfc3339};
 use crate::base::types::NodeId;
 use crate::external::processes::host::ProcessHost;
 use crate::external::processes::node::Environment;
+use crate::external::programs::{Condition, Dependency, Healthcheck};
 use crate::hosts::cluster::warnings::Warning;
 use crate::model::host::HostError;
-use crate::model::wire::services::{PublishedPort, ServiceRow, ServiceState};
+use crate::model::wire::services::{Health, PublishedPort, ServiceRow, ServiceState};
 
 /// Docker shows as much. Anybody on this machine can read the rows, and a password may follow.
 const COMMAND_CHARACTERS: usize = 20;
@@ -27,6 +28,15 @@ impl ProcessHost {
         let is_dependency =
             |other: &&TrackedService| settings.dependencies.contains_key(other.name());
         let dependencies = all.iter().filter(is_dependency);
+        let required_health = Dependency {
+            condition: Condition::Healthy,
+            is_required: true,
+        };
+        let must_be_healthy = |other: &&TrackedService| {
+            settings.dependencies.get(other.name()) == Some(&required_health)
+        };
+        let healthy_dependencies = all.iter().filter(must_be_healthy);
+
         let state = if self.core.is_paused(&description.id) {
             ServiceState::Paused
         } else {
@@ -47,6 +57,9 @@ impl ProcessHost {
                 .problem
                 .as_ref()
                 .map(|problem| problem.explanation.clone()),
+            is_port_closed: service.is_port_closed(),
+            health: service.health.clone(),
+            healthcheck_checksum: settings.healthcheck.as_ref().map(Healthcheck::checksum),
             image: settings.image.clone(),
             command: cut(&description.literal_words().join(" "), COMMAND_CHARACTERS),
             ports: self.environment.open_ports(service),
@@ -55,6 +68,9 @@ impl ProcessHost {
                 .flat_map(|files| files.describe_wipe(service.name()))
                 .collect(),
             dependencies: dependencies
+                .map(|other| other.description.id.clone())
+                .collect(),
+            healthy_dependencies: healthy_dependencies
                 .map(|other| other.description.id.clone())
                 .collect(),
         }
@@ -99,14 +115,18 @@ impl Environment {
         let mut warnings = Vec::new();
 
         for (position, service) in self.services.all().into_iter().enumerate() {
+            let warning = |problem: String| Warning::ServiceFails {
+                service: service.description.id.clone(),
+                name: self.spec.name_for_user(position),
+                problem,
+            };
+
             // A judge publishes no port of a service beside the nodes.
             let matters = self.spec.only_runs() || !service.has_problem(ProblemKind::Closed);
-            if matters && let Some(problem) = service.problem {
-                warnings.push(Warning::ServiceFails {
-                    service: service.description.id.clone(),
-                    name: self.spec.name_for_user(position),
-                    problem: problem.summary,
-                });
+            if matters && let Some(problem) = &service.problem {
+                warnings.push(warning(problem.summary.clone()));
+            } else if let Some(Health::Unhealthy { why }) = &service.health {
+                warnings.push(warning(format!("unhealthy: {why}")));
             }
         }
         warnings

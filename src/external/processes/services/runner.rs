@@ -19,7 +19,7 @@ use crate::external::processes::private::PortSearch;
 use crate::external::processes::slot::Slot;
 use crate::external::processes::tasks::Tasks;
 use crate::hosts::cluster::core::ClusterCore;
-use crate::model::wire::services::ServiceState;
+use crate::model::wire::services::{Health, ServiceState};
 
 /// How often we look for the port of a service: during its start, and afterwards.
 const START_INTERVAL: Duration = Duration::from_millis(5);
@@ -36,9 +36,9 @@ const SHARED_NETWORK: &str = "the shared network is a possible cause: there, a p
 #[derive(Clone)]
 pub(in crate::external::processes) struct Runner {
     pub(super) slot: Arc<Slot>,
-    core: Arc<ClusterCore>,
-    environment: Arc<Environment>,
-    tasks: Tasks,
+    pub(super) core: Arc<ClusterCore>,
+    pub(super) environment: Arc<Environment>,
+    pub(super) tasks: Tasks,
     /// The pause before its next restart.
     delay: Duration,
 }
@@ -59,12 +59,12 @@ impl Runner {
         }
     }
 
-    fn service(&self) -> TrackedService {
+    pub(super) fn service(&self) -> TrackedService {
         let service = self.environment.services.get(self.slot.position);
         service.expect("only a service has a runner")
     }
 
-    fn change(&self, change: impl FnOnce(&mut TrackedService)) {
+    pub(super) fn change(&self, change: impl FnOnce(&mut TrackedService)) {
         self.environment.services.change(self.slot.position, change);
     }
 
@@ -126,13 +126,19 @@ impl Runner {
 
     async fn start(&self, processes: &mut NodeProcesses) {
         let began = Instant::now();
-        self.environment.services.note_start(self.slot.position);
+        let runs_check = self.healthcheck().is_some();
+        self.change(|service| {
+            service.start();
+            service.health = runs_check.then_some(Health::Starting);
+        });
         self.slot.set_desired(true, None);
 
         match processes.start_service().await {
-            Ok(()) => self
-                .tasks
-                .spawn(self.clone().watch(processes.deaths, began)),
+            Ok(()) => {
+                self.watch_health(processes).await;
+                let watching = self.clone().watch(processes.deaths, began);
+                self.tasks.spawn(watching);
+            }
             Err(failure) => self.handle_end(processes, failure, began).await,
         }
     }
