@@ -63,7 +63,9 @@ class Generator:
         value = self.random.choice(["x", "010", "true", '"$$5"', '"${NUMBER}"', '"a=b"', '""'])
         if self.random.random() < 0.5:
             self.has_variable_list = True
-            return sequence(self.few(["A=line", "B=", '"${PAIR}"', "C", "C=line"]))
+            # No list has a name twice, because Compose 5.5.1 may then drop the later entry.
+            spellings = [["A=line"], ["B=", '"${PAIR}"'], ["C", "C=line"]]
+            return sequence(self.few([self.random.choice(lines) for lines in spellings]))
 
         variables = self.some({"A": value, "B": "map", "C": "null"})
         if self.has_variable_list:

@@ -254,7 +254,7 @@ impl Project {
         }
         if !restarted.is_empty() {
             self.note(&format!(
-                "started again with their present settings and mounted files: {}",
+                "started again with their present settings, and the present files of their bind mounts: {}",
                 join(&restarted, ", ")
             ));
         }
