@@ -39,10 +39,13 @@ pub(crate) struct FailedRequests {
 /// What the receiver of a request did.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
-#[serde(rename_all = "kebab-case")]
+#[serde(tag = "kind", rename_all = "kebab-case")]
 pub(crate) enum RequestFailure {
-    /// It responded with this status, which is 400 or above.
-    Status(u16),
+    /// It responded with an error.
+    Status {
+        /// The HTTP status, 400 or above.
+        code: u16,
+    },
     /// It closed the connection without a response.
     Closed,
     /// It did not respond in time, and was itself waiting for a peer.
@@ -64,17 +67,22 @@ pub(crate) struct ErrorLines {
 impl RequestFailure {
     /// Whether the handler itself has failed. No delay causes that, and no protocol wants it.
     fn is_of_handler(self) -> bool {
-        matches!(self, RequestFailure::Status(500) | RequestFailure::Closed)
+        matches!(
+            self,
+            RequestFailure::Status { code: 500 } | RequestFailure::Closed
+        )
     }
 
     /// Lower is more telling. A status such as 409 or 503 may be part of a correct protocol.
     pub(crate) fn rank(self) -> u8 {
         match self {
-            RequestFailure::Status(500) | RequestFailure::Closed => 0,
+            RequestFailure::Status { code: 500 } | RequestFailure::Closed => 0,
             RequestFailure::Blocked => 1,
-            RequestFailure::Status(400 | 404 | 405 | 501) => 2,
+            RequestFailure::Status {
+                code: 400 | 404 | 405 | 501,
+            } => 2,
             RequestFailure::Silent => 3,
-            RequestFailure::Status(_) => 4,
+            RequestFailure::Status { .. } => 4,
         }
     }
 }
@@ -131,10 +139,10 @@ impl FailedRequests {
         let nodes = join(&self.receivers, ", ");
 
         let outcome = match self.failure {
-            RequestFailure::Status(status) => {
+            RequestFailure::Status { code } => {
                 let body = join(self.response.split_whitespace(), " ");
                 let body = cut(&body, MAX_LINE_CHARACTERS);
-                say!(lang, "status {status} {body}", "statut {status} {body}")
+                say!(lang, "status {code} {body}", "statut {code} {body}")
             }
             RequestFailure::Closed => say!(
                 lang,

@@ -110,7 +110,7 @@ fn handler_that_waits_for_a_peer_is_told_from_one_that_hangs() {
     await_that("a blocked request", || {
         let errors = get(&up, "/api/errors");
         let first = &errors["requests"][0];
-        first["failure"] == "blocked" && first["route"] == "POST /beat"
+        first["failure"]["kind"] == "blocked" && first["route"] == "POST /beat"
     });
 }
 
@@ -153,7 +153,7 @@ fn templates_respond_to_an_exception_with_its_text() {
             let first = &errors["requests"][0];
             let is_named = |text: &Value| text.to_string().contains("mistyped");
 
-            first["failure"]["status"] == 500 && is_named(first) && is_named(&errors["stderr"])
+            first["failure"]["code"] == 500 && is_named(first) && is_named(&errors["stderr"])
         });
     }
 }

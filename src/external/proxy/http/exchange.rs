@@ -239,8 +239,8 @@ impl Exchange {
     /// Counts a request that has reached its node as failed, if `response` shows that.
     fn examine(&self, response: &Response) {
         match (&response.frame, response.status) {
-            (Some(frame), Some(status @ 400..)) => {
-                self.count_failure(RequestFailure::Status(status), frame.body.clone());
+            (Some(frame), Some(code @ 400..)) => {
+                self.count_failure(RequestFailure::Status { code }, frame.body.clone());
             }
             (None, _) if self.is_judged() => {
                 self.record_missing_response();
