@@ -159,7 +159,7 @@ impl Finding {
             messages: messages.unwrap_or_default(),
             output,
             seen: Some(seen),
-            hint: hint::of_failure(failure, &errors, has_talked, lang),
+            hint: hint::of_failure(failure, run, &errors, has_talked, lang),
             ..Finding::default()
         }
     }

@@ -352,15 +352,17 @@ async fn failed<'a>(
     finding.assumed.clone_from(&played.premises);
 
     let is_heavy = !failure.is_final && overload::is_heavy(stalled).await;
+    // After a fault, a correct node may pass on the failure of its own request.
+    let has_failed_handler = errors.has_failed_handler() && run.faults.is_empty();
     let overload = match overload::assess(failure, run, stalled, is_heavy) {
         // A handler that fails explains a timeout better than a load that we have not measured.
-        Overload::Possible if errors.has_failed_handler() => Overload::None,
+        Overload::Possible if has_failed_handler => Overload::None,
         overload => overload,
     };
 
     Graded {
         overload,
-        has_failed_handler: errors.has_failed_handler(),
+        has_failed_handler,
         is_final: failure.is_final,
         ..Graded::new(check, Verdict::Failed, finding)
     }

@@ -4,26 +4,29 @@ use crate::base::event::event_text::{Lang, say};
 use crate::external::grade::finding::paragraph;
 use crate::hosts::cluster::warnings::describe_opaque_peers;
 use crate::model::wire::program_errors::ProgramErrors;
+use crate::trials::harness::recorded_run::RecordedRun;
 use crate::trials::scenario::failure::{Concern, Failure, RoleCause};
 
 /// `has_talked` tells whether any node has sent anything to a peer.
 pub(super) fn of_failure(
     failure: &Failure,
+    run: &RecordedRun,
     errors: &ProgramErrors,
     has_talked: bool,
     lang: Lang,
 ) -> Option<String> {
     let mismatch = &failure.mismatch;
-    let mut hints = Vec::from_iter(errors.advice(lang));
+    let mut hints = Vec::new();
 
-    // Any further advice would be a guess, and most likely a wrong one.
-    if errors.has_failed_handler() {
-        return hints.pop();
+    if !run.faults.is_empty() {
+        hints.extend(errors.is_blocked().then(|| after_blocked_request(lang)));
+    } else if let Some(advice) = errors.advice(lang) {
+        // Any further advice would be a guess, and most likely a wrong one.
+        return Some(advice);
     }
 
     match (&mismatch.concern, &mismatch.cause) {
         (Concern::Crash(_), _) if !mismatch.is_timeout => hints.push(after_crash(lang)),
-        _ if !hints.is_empty() => {}
         (_, Some(RoleCause::NoElection)) if !errors.stderr.is_empty() => {
             hints.push(after_printed_error(lang));
         }
@@ -39,6 +42,15 @@ pub(super) fn of_failure(
 
     hints.extend(failure.hint.as_ref().map(|hint| paragraph(hint, lang)));
     (!hints.is_empty()).then(|| hints.join("\n"))
+}
+
+/// After a fault, a correct node may also have to wait for a peer.
+fn after_blocked_request(lang: Lang) -> String {
+    say!(
+        lang,
+        "If the late responses above do not depend on a peer, their node may hold a lock while it calls one.",
+        "Si les réponses tardives ci-dessus ne dépendent d'aucun pair, leur nœud garde peut-être un verrou pendant qu'il en appelle un."
+    )
 }
 
 fn after_crash(lang: Lang) -> String {

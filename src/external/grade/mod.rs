@@ -126,7 +126,7 @@ pub(crate) struct Graded<'a> {
     pub(crate) is_missed: bool,
     /// It is unknown, because its failure may come from connections that opened during a cut.
     is_doubted: bool,
-    /// In the run that failed, a node also failed in a request of a peer.
+    /// In the run that failed, a node also failed in a request of a peer, without any fault.
     has_failed_handler: bool,
 }
 

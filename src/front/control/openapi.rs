@@ -996,6 +996,7 @@ fn engine_routes(api: &mut Document) {
         "GET /api/errors",
         "The failed requests between your own nodes, and their last lines of standard error",
     )
+    .rules("The answer has the four most telling kinds of failure since the start, and the lines of at most two nodes.")
     .ok::<ProgramErrors>();
     api.control(
         "httpMessages",

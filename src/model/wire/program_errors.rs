@@ -14,7 +14,8 @@ const MAX_LINE_CHARACTERS: usize = 160;
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(crate) struct ProgramErrors {
-    /// The requests between nodes that failed, the most telling first. Those that a fault has hit are left out.
+    /// The requests between nodes that failed, the most telling first. A missing response does not count if a fault has
+    /// paused or killed one of the two nodes. A fault elsewhere may still be the cause.
     pub(crate) requests: Vec<FailedRequests>,
     /// Lines of standard error from the time of these requests, or else the last ones.
     pub(crate) stderr: Vec<ErrorLines>,
@@ -65,7 +66,7 @@ pub(crate) struct ErrorLines {
 }
 
 impl RequestFailure {
-    /// Whether the handler itself has failed. No delay causes that, and no protocol wants it.
+    /// Whether the handler itself has failed. Without a fault, no protocol wants that.
     fn is_of_handler(self) -> bool {
         matches!(
             self,
@@ -113,7 +114,12 @@ impl ProgramErrors {
         join(lines.iter().map(|line| format!("\n  {line}")), "")
     }
 
-    /// Returns what to do about the most telling failure, if that is clear.
+    pub(crate) fn is_blocked(&self) -> bool {
+        let first = self.requests.first();
+        first.is_some_and(|requests| requests.failure == RequestFailure::Blocked)
+    }
+
+    /// Returns what to do about the most telling failure, if that is clear. It assumes that no fault has caused it.
     pub(crate) fn advice(&self, lang: Lang) -> Option<String> {
         let FailedRequests { route, failure, .. } = self.requests.first()?;
 

@@ -1,7 +1,7 @@
 //! The sequence diagram of a user's own nodes.
 
 use super::errors::{failing, spawn};
-use crate::support::{Up, assert_has, await_that};
+use crate::support::{Up, assert_has, await_that, curl};
 
 fn diagram(up: &Up, options: &[&str]) -> String {
     let file = up.home.path().join("run.mmd");
@@ -35,6 +35,15 @@ fn missing_response_is_drawn_as_lost() {
         let text = diagram(&up, &["--last", "4"]);
         text.contains("N2-xN1: /beat<br/>no response")
     });
+}
+
+#[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs MSG_MORE")]
+fn sender_that_closes_only_its_side_gets_the_response() {
+    let up = spawn(&failing("none"));
+    curl(&[&format!("{}/half-close", up.url(1))]);
+
+    await_in_diagram(&up, "N2-->>N1: /slow ok=true");
 }
 
 #[test]

@@ -5,11 +5,11 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
-use futures_util::FutureExt;
 use tokio::io::{AsyncRead, AsyncWriteExt};
 use tokio::net::TcpStream;
-use tokio::time::{sleep, timeout};
+use tokio::time::{sleep, sleep_until, timeout};
 
+use super::caller::Caller;
 use super::framing::{Frame, Framing, Reader, RequestHead, Stop};
 use crate::base::debug_log::OrLog;
 use crate::base::task;
@@ -27,8 +27,8 @@ use crate::model::wire::triggers::{ClientRequest, Moment};
 
 /// How long a node may take to answer a duplicate, or a sender that has closed its side.
 const ABANDONED_TIMEOUT: Duration = Duration::from_secs(5);
-/// A sender that closes its side sooner has not timed out. It wants no response, or still reads.
-const MIN_SENDER_TIMEOUT: Duration = Duration::from_millis(200);
+/// A node that responds within this time is not to blame if its sender has given up.
+const MIN_RESPONSE_TIME: Duration = Duration::from_millis(200);
 /// After this time, a response counts as missing even if its sender still waits.
 const MAX_RESPONSE_TIME: Duration = Duration::from_secs(5);
 const CRASH_NOTICE_TIME: Duration = Duration::from_millis(300);
@@ -130,12 +130,12 @@ impl Exchange {
         is_held: &AtomicBool,
         inner: Option<TcpStream>,
     ) -> Result<Response, Lost> {
+        let mut caller = Caller::new(outer, self.began);
+        let travel = self.travel(HttpPart::Request, &request, self.began, is_held);
         let Passage {
             duplicate,
             mut held,
-        } = self
-            .travel(HttpPart::Request, &request, self.began, is_held)
-            .await?;
+        } = caller.watch_during(travel).await?;
         let request = Arc::new(request);
         // TCP would hide a duplicate from a client, which also has no protocol to cope with one.
         if let Some(duplicate) =
@@ -148,7 +148,7 @@ impl Exchange {
         }
         let response = tokio::select! {
             response = self.call(HttpPart::Request, request, inner) => response,
-            () = self.until_abandoned(outer) => {
+            () = self.until_abandoned(&mut caller) => {
                 self.record_missing_response();
                 Response::RESET
             }
@@ -178,15 +178,16 @@ impl Exchange {
                         .after_answer(Moment::Delivered, describe);
                 }
                 let mut fate = DeliveryStatus::Delivered;
-                if let Some(held) = self.travel(part, frame, sent, is_held).await?.held {
-                    let is_heard = outer.closed().now_or_never().is_none();
+                let travel = self.travel(part, frame, sent, is_held);
+                if let Some(held) = caller.watch_during(travel).await?.held {
+                    let is_heard = !caller.has_closed();
                     held.arrive(is_heard);
                     fate = if is_heard {
                         fate
                     } else {
                         DeliveryStatus::Unreachable
                     };
-                } else if self.is_between_nodes && self.has_timed_out(outer) {
+                } else if self.is_between_nodes && caller.has_given_up() {
                     fate = DeliveryStatus::Unanswered;
                 }
                 self.record(part, &frame.body, sent, fate);
@@ -200,8 +201,9 @@ impl Exchange {
     }
 
     /// Returns some time after the sender has closed its side. Counts the request as failed if the node is too slow.
-    async fn until_abandoned(&self, outer: &mut Reader<TcpStream>) {
-        sleep(MIN_SENDER_TIMEOUT).await;
+    async fn until_abandoned(&self, caller: &mut Caller<'_>) {
+        let delivered = Instant::now();
+        caller.watch_during(sleep(MIN_RESPONSE_TIME)).await;
 
         // Once the sender gives up, it answers the receiver's own request, so this cannot wait.
         let failure = if self.route.proxy.failures.waits_for_peer(&self.summary.to) {
@@ -210,17 +212,13 @@ impl Exchange {
             RequestFailure::Silent
         };
 
-        let _ = timeout(MAX_RESPONSE_TIME, outer.closed()).await;
+        let _ = timeout(MAX_RESPONSE_TIME, caller.gave_up()).await;
         if self.is_judged() {
             self.count_failure(failure, BodyExcerpt::default());
         }
 
-        outer.closed().await;
-        sleep(ABANDONED_TIMEOUT).await;
-    }
-
-    fn has_timed_out(&self, outer: &mut Reader<TcpStream>) -> bool {
-        self.began.elapsed() >= MIN_SENDER_TIMEOUT && outer.closed().now_or_never().is_some()
+        let closed = caller.closed().await.max(delivered);
+        sleep_until((closed + ABANDONED_TIMEOUT).into()).await;
     }
 
     /// Whether a missing response says something about the program.

@@ -15,6 +15,7 @@
 //! has used up its budget of operations, Tokio suspends its futures, and wakes the last one first. So the steps of an
 //! exchange are `unconstrained`. The limits of a message bound their work.
 
+mod caller;
 mod exchange;
 pub(super) mod framing;
 mod greeting;

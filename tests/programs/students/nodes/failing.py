@@ -30,6 +30,8 @@ def post(peer, path, message, timeout=0.4):
 
 class Handler(BaseHTTPRequestHandler):
     def do_GET(self):
+        if self.path == "/half-close":
+            ask_with_half_close(PEERS[0])
         if self.path == "/poke":
             post(PEERS[0], "/poked", {"id": NODE_ID})
         self.respond(status)
@@ -38,6 +40,8 @@ class Handler(BaseHTTPRequestHandler):
         message = json.loads(self.rfile.read(int(self.headers["Content-Length"])))
         if self.path == "/forever":
             threading.Event().wait()
+        if self.path == "/slow":
+            time.sleep(0.5)
         if MISTAKE == "waits":
             post(PEERS[0], "/forever", {}, timeout=None)
 
@@ -64,6 +68,15 @@ def tick():
             else:
                 message = {"id": NODE_ID, "term": 1, "at": time.time(), "data": {"a": 1}}
                 post(peer, "/beat", message, timeout=0.4 if MISTAKE == "waits" else 60)
+
+
+def ask_with_half_close(peer):
+    body = json.dumps({"id": NODE_ID})
+    with socket.create_connection(peer.split(":")) as connection:
+        # MSG_MORE makes the request and its FIN leave together.
+        connection.sendall(f"POST /slow HTTP/1.1\r\nContent-Length: {len(body)}\r\n\r\n{body}".encode(), socket.MSG_MORE)
+        connection.shutdown(socket.SHUT_WR)
+        connection.recv(1000)
 
 
 def send_bytes(peer):
