@@ -109,9 +109,21 @@ impl Listed {
 
         Some(Listed {
             state: state.to_owned(),
-            start_time: start_time.trim().to_owned(),
+            start_time: start_ticks(pid).unwrap_or_else(|| start_time.trim().to_owned()),
         })
     }
+}
+
+/// On Linux, the start time in `ps` moves when the clock is set. The ticks since the boot do not.
+fn start_ticks(pid: u32) -> Option<String> {
+    const FIELDS_BEFORE: usize = 19;
+
+    let stat = std::fs::read_to_string(format!("/proc/{pid}/stat")).ok()?;
+    let (_, after_name) = stat.rsplit_once(')')?;
+    after_name
+        .split_whitespace()
+        .nth(FIELDS_BEFORE)
+        .map(str::to_owned)
 }
 
 /// Kills the descendants that Ctrl-C would reach. A guardian has a group of its own, so it stays to clean up.
