@@ -82,7 +82,7 @@ pub(crate) fn run(args: &Init, global: &GlobalArgs) -> Result<(), CliError> {
         return out::print_json(&json!({ "file": file.to_string_lossy(), "exec": exec }));
     }
     out::print(&format!(
-        "wrote {}; complete the numbered TODOs in its comments\n  see what is missing: {}\n  run three nodes:     {}",
+        "wrote {}; complete the numbered steps in its comments\n  see what is missing: {}\n  run three nodes:     {}",
         file.display(),
         CommandLine::new("grade").option("exec", &exec),
         CommandLine::for_cluster(global, "up").option("exec", &exec),
@@ -99,14 +99,14 @@ fn explain_typescript(directory: &Path, global: &GlobalArgs) -> Result<(), CliEr
 
     let grade = || CommandLine::new("grade").option("exec", &exec);
     out::print(&format!(
-        "wrote nothing: go on with the chapter's own {}, which Node.js 26 runs without a build
+        "wrote nothing; for a template, type: cluster init javascript
+to go on with the course chapter's TypeScript program, save it as {}; Node.js 26 runs it without a build
   as printed, it elects no leader; for the fix, see \"The chapter's own programs\" in: cluster manual start
   see what is missing: {}
   test exercise 3:     {}
     random timeouts: check split-vote
     votes:           checks no-minority-leader and one-leader-per-term
-    pre-vote:        check no-disruption
-  or begin with a template: cluster init javascript",
+    pre-vote:        check no-disruption",
         file.display(),
         grade(),
         grade().option("level", "votes"),
