@@ -47,14 +47,25 @@ class Mount(NamedTuple):
     nocopy: bool
 
 
-def mount_of_item(item: Settings, volumes: Settings) -> Mount:
+def is_tmpfs_volume(item: Settings, config: Settings) -> bool:
+    """A volume that is declared as a tmpfs is one, unless several mounts share it."""
+    items = config["services"]["app"].get("volumes", [])
+    mounts = [other for other in items if other["type"] == "volume" and other.get("source") == item.get("source")]
+    declared = config.get("volumes", {}).get(item.get("source"), {})
+
+    return mounts == [item] and declared.get("driver_opts", {}).get("type") == "tmpfs"
+
+
+def mount_of_item(item: Settings, config: Settings) -> Mount:
     kind, source = item["type"], item.get("source", "")
     if kind == "bind":
         source = posixpath.normpath(source)
+    elif is_tmpfs_volume(item, config):
+        kind, source = "tmpfs", ""
     elif kind == "volume" and not source:
         kind = "anonymous"
     elif kind == "volume":
-        declared = volumes[source]
+        declared = config["volumes"][source]
         kind = "external" if declared.get("external") else "volume"
         # We keep the volumes of each project apart, so their names need no prefix.
         if declared.get("name", "") not in ("", f"shop_{source}"):
@@ -71,7 +82,7 @@ def mount_of_tmpfs(line: str) -> Mount:
 
 def mounts_of(config: Settings) -> list[Mount]:
     service = config["services"]["app"]
-    mounts = [mount_of_item(item, config.get("volumes", {})) for item in service.get("volumes", [])]
+    mounts = [mount_of_item(item, config) for item in service.get("volumes", [])]
     return sorted(mounts + [mount_of_tmpfs(line) for line in service.get("tmpfs", [])])
 
 
@@ -86,7 +97,8 @@ def other_settings(config: Settings) -> list[tuple[str, Any]]:
         found.append(("consistency", item.get("consistency")))
         for section in ("bind", "volume", "tmpfs"):
             found += item.get(section, {}).items()
-        found += config.get("volumes", {}).get(item.get("source"), {}).items()
+        declared = config.get("volumes", {}).get(item.get("source"), {})
+        found += [pair for pair in declared.items() if pair[0] != "driver_opts" or not is_tmpfs_volume(item, config)]
 
     honoured = ("create_host_path", "external", "name", "nocopy")
     return [(key, value) for key, value in found if value and value != "local" and key not in honoured]
