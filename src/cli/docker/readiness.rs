@@ -88,7 +88,8 @@ pub(super) async fn await_healthy_dependencies(
 
     let names = join(dependents.iter().map(|row| &row.service), ", ");
     let message = format!("{names} did not start, because a dependency has failed: {failure}");
-    Err(CliError::new(ErrorCode::BootFailed, message).hint("correct that, and repeat this command"))
+    Err(CliError::new(ErrorCode::BootFailed, message)
+        .hint("correct that, and repeat this command; after a change of the code, add --build"))
 }
 
 /// Says why `rows` are not ready. Those that may still become ready count only if no other has failed.

@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 use anyhow::{Result, anyhow};
 use serde_json::Value;
 
+use super::located::files_of_variable;
 use super::{Env, file_in, is_same_file, merge, read, yaml};
 use crate::base::text::join;
 
@@ -42,12 +43,26 @@ impl ComposeFiles {
 
     /// Reads the values of `--compose`, in which a folder stands for its files. Returns `None` for an empty list.
     pub(crate) fn of_paths(paths: &[PathBuf]) -> Option<ComposeFiles> {
-        let files_of = |path: &PathBuf| match ComposeFiles::in_folder(path) {
+        let files_of = |path: &PathBuf| match ComposeFiles::of_folder(path) {
             Some(ComposeFiles(files)) => files,
             None => vec![path.clone()],
         };
 
         ComposeFiles::exactly(&Vec::from_iter(paths.iter().flat_map(files_of)))
+    }
+
+    /// Returns the files that `compose up` would read in `folder`; `None` if that is no folder, or has none.
+    fn of_folder(folder: &Path) -> Option<ComposeFiles> {
+        if !folder.is_dir() {
+            return None;
+        }
+
+        let named = Vec::from_iter(
+            files_of_variable(folder)
+                .iter()
+                .map(|file| folder.join(file)),
+        );
+        ComposeFiles::exactly(&named).or_else(|| ComposeFiles::in_folder(folder))
     }
 
     pub(crate) fn main(&self) -> &Path {

@@ -316,7 +316,7 @@ fn started_from(
 }
 
 /// Returns the files of `COMPOSE_FILE`, which the shell or the `.env` of this folder may set.
-fn files_of_variable(here: &Path) -> Vec<PathBuf> {
+pub(super) fn files_of_variable(here: &Path) -> Vec<PathBuf> {
     // The reading of the Compose file reports a mistake in `.env`, and a plain `down` must work in spite of it.
     let project = Project::open(&here.join(FILE_NAMES[0]), shell_variables());
     let variables = project.map_or_else(|_| shell_variables(), |project| project.variables);

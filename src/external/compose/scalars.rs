@@ -10,6 +10,8 @@
 use serde_json::Value;
 use serde_saphyr::granit_parser::{Event, Parser, ScalarStyle};
 
+use super::yaml::OVERRIDE;
+
 pub(super) fn boolean(value: &Value) -> Option<bool> {
     if let Value::Bool(value) = value {
         return Some(*value);
@@ -39,9 +41,10 @@ pub(super) fn quote_numbers(yaml: &str) -> String {
         if let Event::Scalar {
             value: text,
             style: ScalarStyle::Plain { .. },
-            tag: None,
+            tag,
             ..
         } = event
+            && tag.is_none_or(|tag| tag.original() == OVERRIDE)
             && text.starts_with(|c: char| c.is_ascii_digit() || "+-.".contains(c))
             && let Some(range) = span.byte_range()
             && yaml.get(range.clone()) == Some(&text)

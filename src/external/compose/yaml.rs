@@ -12,7 +12,7 @@ use serde_saphyr::Tagged;
 use super::scalars;
 
 const RESET: &str = "!reset";
-const OVERRIDE: &str = "!override";
+pub(super) const OVERRIDE: &str = "!override";
 
 /// The keys that lead from the top of a file to one value.
 pub(super) type KeyPath = Vec<String>;

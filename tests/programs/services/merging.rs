@@ -81,6 +81,16 @@ fn flag_of_up_merges_a_folder_or_several_files() {
         assert_eq!(started.contains("does not count"), has_note, "{started}");
         lab.run("down");
     }
+
+    // The tag must not change how a number is read.
+    lab.write(
+        "one.yaml",
+        "services: {a: {environment: {MODE: !override 010}}}",
+    );
+    lab.write(".env", "COMPOSE_FILE=compose.yaml:one.yaml");
+    lab.run("up -d --contract none --network shared --control-port 0 --compose .");
+    assert_eq!(lab.mode(), "8");
+    lab.run("down");
 }
 
 #[test]

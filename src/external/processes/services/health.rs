@@ -34,7 +34,7 @@ impl Tally<'_> {
 
     fn interval(&self, age: Duration) -> Duration {
         if self.is_in_start_period(age) {
-            self.check.start_interval
+            self.check.start_interval.min(self.check.start_period - age)
         } else {
             self.check.interval
         }
@@ -219,6 +219,19 @@ mod tests {
             ("healthy", 30),
         ];
         assert_eq!(play(&probes), expected);
+    }
+
+    #[test]
+    fn start_interval_ends_with_the_start_period() {
+        let check = CHECK;
+        let tally = Tally {
+            check: &check,
+            health: Health::Starting,
+            failures: 0,
+        };
+
+        let age = Duration::from_millis(9_800);
+        assert_eq!(tally.interval(age), Duration::from_millis(200));
     }
 
     #[test]

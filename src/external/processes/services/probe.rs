@@ -15,6 +15,7 @@ use tokio::net::unix::pipe::Receiver;
 use tokio::process::{Child, Command};
 use tokio::time::timeout;
 
+use crate::base::secrets;
 use crate::base::text::{clean, cut, format_duration, join};
 use crate::external::namespaces::OWN_EXECUTABLE;
 use crate::external::processes::node::Environment;
@@ -178,6 +179,8 @@ fn cannot_run(why: &str) -> String {
 }
 
 fn quote(output: &str) -> String {
+    let output = secrets::hidden().mask(output);
+
     let mut lines = Vec::from_iter(output.lines().map(str::trim));
     lines.retain(|line| !line.is_empty());
     if lines.is_empty() {
