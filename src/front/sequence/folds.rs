@@ -24,7 +24,8 @@ const MIN_SAVED_ROWS: usize = 2;
 
 pub(super) fn fold<'a>(rows: &[Row<'a>]) -> Vec<Row<'a>> {
     let boundaries = boundaries(rows);
-    let pinned = BTreeSet::from_iter(boundaries.iter().map(|at| rows[*at].round));
+    let mut pinned = BTreeSet::from_iter(boundaries.iter().map(|at| rows[*at].round));
+    pinned.extend(interrupted_exchanges(rows, &boundaries));
 
     let mut folded = Vec::new();
     let mut start = 0;
@@ -69,6 +70,24 @@ fn boundaries(rows: &[Row]) -> Vec<usize> {
         }
     }
     boundaries
+}
+
+/// Returns the rounds of HTTP messages that a boundary cuts in two. A loop would show their response before its request.
+fn interrupted_exchanges(rows: &[Row], boundaries: &[usize]) -> BTreeSet<Round> {
+    let mut first_stretches = BTreeMap::new();
+    let mut interrupted = BTreeSet::new();
+
+    for (position, row) in rows.iter().enumerate() {
+        if row.http.is_none() {
+            continue;
+        }
+
+        let stretch = boundaries.partition_point(|boundary| *boundary < position);
+        if *first_stretches.entry(row.round).or_insert(stretch) != stretch {
+            interrupted.insert(row.round);
+        }
+    }
+    interrupted
 }
 
 fn fold_stretch<'a>(rows: &[Row<'a>], pinned: &BTreeSet<Round>, loop_id: usize) -> Vec<Row<'a>> {

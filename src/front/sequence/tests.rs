@@ -165,3 +165,19 @@ fn routine_of_other_programs_is_omitted_before_their_election() {
     assert_eq!(outline.arrows(), 60);
     assert_eq!(text.matches("/vote").count(), 2, "{text}");
 }
+
+#[test]
+fn loop_does_not_begin_with_the_response_to_an_earlier_request() {
+    let leads = json!({"node": "node-1", "event": "leader", "term": 1, "at": 1, "text": "leads"});
+
+    let exchanges = (0..4).flat_map(|round| http_exchange(100 * round, "/beat"));
+    let mut records = Vec::from_iter(exchanges);
+    records.push(json!({"t": 1, "event": leads}));
+    let Diagram { text, .. } = diagram(&records, &DiagramOptions::default());
+
+    let (_, repeats) = text.split_once("loop repeated\n").expect(&text);
+    assert!(
+        repeats.trim_start().starts_with("N1->>N2: /beat ×3"),
+        "{text}"
+    );
+}
