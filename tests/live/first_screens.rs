@@ -39,9 +39,8 @@ fn help_begins_with_the_course_and_ends_with_other_programs() {
 }
 
 #[test]
-fn request_for_a_node_at_the_control_port_names_the_leader() {
+fn request_for_a_node_at_the_control_port_names_the_nodes() {
     let up = Up::stopped(&[]);
-    up.play("kill leader; time step --until leader");
     let control = up.state()["control"].as_str().unwrap().to_owned();
 
     for (method, path) in [
