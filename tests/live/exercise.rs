@@ -171,7 +171,9 @@ fn exercise_3_shows_each_improvement_with_the_same_fault() {
     ];
     in_order(&printed, &waits);
     let printed = run_exercise(&["3", "--lang", "fr"], "", 0);
-    assert!(printed.contains("(après 5\u{202f}000"), "{printed}");
+    // Three terms without a leader take more than a second.
+    let has_thousands = |line: &str| line.contains("(après ") && line.contains('\u{202f}');
+    assert!(printed.lines().any(has_thousands), "{printed}");
     in_order(&printed, &lines);
     in_order(&printed, &["Côte à côte :", "pré-vote"]);
 }

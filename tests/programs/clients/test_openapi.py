@@ -122,7 +122,7 @@ def test_control():
     api.call("POST /api/faults", body={"kind": "links", "from": ["leader"], "to": ["follower"], "hold": "copies"})
     api.call(f"POST /api/holds/{api.call('GET /api/holds')['holds'][0]['name']}/pass")
     api.call("POST /api/triggers", body={"fault": "drop", "method": "PUT", "nth": 2})
-    for route in ["status", "faults", "triggers", "info", "store", "lost", "lost/a", "unchecked", "output", "messages?from=0"]:
+    for route in ["status", "faults", "triggers", "info", "store", "lost", "lost/a", "unchecked", "output", "errors", "messages?from=0"]:
         api.call(f"GET /api/{route}")
     for route in ["/", "/metrics", "/openapi.json", "/api/messages/http", "/api/recording?follow=no&last=1"]:
         api.call(f"GET {route}")
