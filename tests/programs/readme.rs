@@ -289,7 +289,7 @@ impl Drop for Reader {
     }
 }
 
-const GUIDES: [&str; 4] = ["own-store", "database", "migrations", "student"];
+const GUIDES: [&str; 3] = ["own-store", "database", "migrations"];
 
 /// A reader of a guide has no checkout.
 fn follow_guide(topic: &str) {
@@ -327,7 +327,11 @@ fn guide_for_a_database_finds_and_fixes_its_bug_in_old_etcd_at_length() {
 #[test]
 fn commands_in_readmes_print_what_is_shown() {
     let mut readmes = readmes();
-    readmes.retain(|path| !GUIDES.iter().any(|it| path.ends_with(format!("{it}.md"))));
+    // These have tests of their own.
+    for topic in GUIDES.into_iter().chain(["student"]) {
+        readmes.retain(|path| !path.ends_with(format!("{topic}.md")));
+    }
+
     let unread = std::sync::Mutex::new(readmes.iter());
     let next = || unread.lock().expect("no reader has panicked").next();
     let read_some = || {

@@ -381,7 +381,8 @@ pub(super) fn paragraphs(text: &str) -> String {
 
 /// Breaks a paragraph into lines that fit a terminal.
 fn fold(text: &str) -> String {
-    let text = Vec::from_iter(text.split_whitespace()).join(" ");
+    // The no-break space in a French number must stay.
+    let text = Vec::from_iter(text.split_ascii_whitespace()).join(" ");
 
     fill("  ", MARGIN, &split(&text), width()).join("\n")
 }
