@@ -354,7 +354,7 @@ fn failure_names_error_answers_and_silent_nodes() {
         &text,
         &[
             "POST /vote: node-1→node-2 ×1",
-            "node-2 answered 501 to POST /vote",
+            "POST /vote to node-2 ×1: status 501",
             "no request came from node-2, node-3",
         ],
     );
