@@ -13,11 +13,13 @@
 //! | `desktop_files` | recognizes files such as `.DS_Store` |
 //! | `text_file` | reads a file of settings as text |
 //! | `checksum` | adds the contents of a file to a checksum |
+//! | `memory` | how much memory the data of a command may take |
 
 pub(crate) mod checksum;
 pub(crate) mod descriptors;
 pub(crate) mod desktop_files;
 pub(crate) mod inherited;
+pub(crate) mod memory;
 mod platform;
 pub(crate) mod process;
 pub(crate) mod signal_names;

@@ -8,6 +8,9 @@ use crate::check::history::{JsonText, ParseError};
 
 const MAX_OPERATIONS: usize = 5_000_000;
 
+/// What an operation takes besides its texts, while a search orders it. `scripts/bench scaling` shows that memory.
+const OPERATION_BYTES: usize = 640;
+
 /// The fields of an event, from any form.
 #[derive(Default)]
 pub(super) struct Event {
@@ -133,15 +136,39 @@ pub(super) struct Pairing {
     pending: HashMap<String, usize>,
     texts: HashSet<JsonText>,
     events: usize,
+    /// An estimate of the memory that the check of the events so far will take.
+    bytes: usize,
+    memory_limit: Option<u64>,
 }
 
 impl Pairing {
+    /// Prepares for the events of `text`, which stays in memory meanwhile.
+    pub(super) fn new(text: &str, memory_limit: Option<u64>) -> Pairing {
+        Pairing {
+            bytes: text.len(),
+            memory_limit,
+            ..Pairing::default()
+        }
+    }
+
     pub(super) fn add(&mut self, line: usize, event: Event) -> Result<(), ParseError> {
         if is_of_nemesis(&event) && !self.pending.contains_key(word(&event.process)) {
             return Ok(());
         }
         let added = self.add_of_client(line, event);
-        added.map_err(|message| ParseError::new(line, message))
+        let fits = added.and_then(|()| self.check_memory());
+        fits.map_err(|message| ParseError::new(line, message))
+    }
+
+    fn check_memory(&self) -> Result<(), String> {
+        match self.memory_limit {
+            Some(limit) if self.bytes as u64 > limit => Err(format!(
+                "the history is too large: its check needs more than the {} MiB of memory that `ulimit -v` leaves; \
+                raise that limit, or split the history by key",
+                limit >> 20
+            )),
+            _ => Ok(()),
+        }
     }
 
     fn add_of_client(&mut self, line: usize, mut event: Event) -> Result<(), String> {
@@ -219,6 +246,8 @@ impl Pairing {
                 "the history has more than {MAX_OPERATIONS} operations; split it by key"
             ));
         }
+
+        self.bytes += OPERATION_BYTES;
         self.pairs.push(pair);
         Ok(())
     }
@@ -259,6 +288,7 @@ impl Pairing {
     fn shared(&mut self, text: &str) -> JsonText {
         self.texts.get(text).cloned().unwrap_or_else(|| {
             let text = JsonText::from(text);
+            self.bytes += text.len();
             self.texts.insert(text.clone());
             text
         })

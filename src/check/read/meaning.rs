@@ -49,23 +49,30 @@ pub(super) fn interpret(
         registers: registers(&pairs),
         is_edn: matches!(form, Form::Edn | Form::Columns),
     };
+
+    file.lines = pairs.iter().map(|pair| Some(lines_of(pair))).collect();
+
     let mut keys = HashMap::new();
-    for pair in pairs {
+    let operations = pairs.into_iter().map(|pair| {
         let key = *keys
             .entry(pair.key.clone().unwrap_or_default())
             .or_insert_with_key(|name| {
                 file.history.keys.push(name.to_string());
                 file.history.keys.len() - 1
             });
-        file.lines.push(Some(Lines {
-            invoked: pair.invocation.line,
-            completed: pair.completion.as_ref().map(|half| half.line),
-        }));
-        file.history
-            .operations
-            .push(conventions.operation(pair, key)?);
-    }
+        conventions.operation(pair, key)
+    });
+
+    // `collect` reuses the memory of the pairs, and a loop would need it twice.
+    file.history.operations = operations.collect::<Result<_, _>>()?;
     Ok(file)
+}
+
+fn lines_of(pair: &Pair) -> Lines {
+    Lines {
+        invoked: pair.invocation.line,
+        completed: pair.completion.as_ref().map(|half| half.line),
+    }
 }
 
 /// Whether values are `[key value]`, as with `jepsen.independent`. A read that is invoked with `[key nil]` shows that,

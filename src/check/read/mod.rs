@@ -31,6 +31,8 @@ pub(crate) struct ReadOptions {
     pub(crate) has_independent_keys: Option<bool>,
     /// Whether the keys have a value before the first write.
     pub(crate) has_initial_value: bool,
+    /// How many bytes reading and checking may take. A history that would need more is refused.
+    pub(crate) memory_limit: Option<u64>,
 }
 
 /// A history, and how it relates to its file.
@@ -95,7 +97,7 @@ pub(super) fn read_form(
     form: Form,
     options: &ReadOptions,
 ) -> Result<HistoryFile, ParseError> {
-    let mut pairing = Pairing::default();
+    let mut pairing = Pairing::new(text, options.memory_limit);
     match form {
         Form::JsonLines | Form::JsonArray => json::events(Source::new(text), &mut pairing),
         Form::Edn => edn::events(Source::new(text), &mut pairing),

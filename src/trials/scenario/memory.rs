@@ -3,10 +3,10 @@
 //! The size of the file says little: a long string or comment costs about its length, but a step of 20 bytes costs
 //! thousands. So this module estimates the memory from the tokens, before the parser allocates anything.
 
-use rustix::process::{Resource, getrlimit};
 use toml_parser::Source;
 use toml_parser::lexer::TokenKind;
 
+use crate::os::memory;
 use crate::trials::scenario::Step;
 use crate::trials::scenario::parse_error::{ParseError, line_at};
 
@@ -25,7 +25,7 @@ const TABLE_BYTES: usize = 1280;
 const STEP_BYTES: usize = 3 * size_of::<Step>();
 
 pub(super) fn check(text: &str) -> Result<(), ParseError> {
-    let limit = limit();
+    let limit = memory::limit().map_or(MAX_BYTES, |limit| limit.min(MAX_BYTES));
     let mut estimate = Estimate::default();
 
     for token in Source::new(text).lex() {
@@ -35,12 +35,6 @@ pub(super) fn check(text: &str) -> Result<(), ParseError> {
         }
     }
     Ok(())
-}
-
-/// Under `ulimit -v`, a third of the addresses stays free for the program and for lists that grow.
-fn limit() -> u64 {
-    let addresses = getrlimit(Resource::As).current.unwrap_or(u64::MAX);
-    MAX_BYTES.min(addresses / 3 * 2)
 }
 
 fn too_large(line: usize, limit: u64) -> ParseError {

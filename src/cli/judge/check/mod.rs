@@ -22,6 +22,7 @@ use crate::cli::shared::files::{Files, Output};
 use crate::cli::shared::report::write_page;
 use crate::cli::shared::{CliError, GlobalArgs, notices};
 use crate::front::views::intervals;
+use crate::os::memory;
 use report::{CheckReport, Printed};
 use watchdog::Progress;
 
@@ -174,6 +175,7 @@ fn parse(args: &Check, bytes: Vec<u8>) -> Result<HistoryFile, String> {
         failed_cas_observes: args.failed_cas_observes,
         has_independent_keys: args.independent,
         has_initial_value: args.initial.is_some(),
+        memory_limit: memory::limit(),
     };
     let file = read::decode(&bytes).and_then(|text| read::read(&text, &options));
     let mut file = file.map_err(|error| error.to_string())?;
