@@ -53,57 +53,52 @@ impl RoutesClient {
         Ok(if is_undecoded { decoded } else { listed })
     }
 
-    /// Returns the keys that `scan` has yet to visit, sorted.
-    async fn keys(&self, node: &NodeId, scan: &Scan) -> Result<Vec<Key>, RequestError> {
-        let Some(listed_keys) = self.status(node).await?.keys else {
+    /// Returns the keys that `scan` has yet to visit, as `node` spells them, sorted.
+    async fn listed_keys(&self, node: &NodeId, scan: &Scan) -> Result<Vec<Key>, RequestError> {
+        let Some(mut keys) = self.status(node).await?.keys else {
             let why = "its status has no list `keys`".to_owned();
             return Err(RequestError::Unavailable(why));
         };
 
-        let mut keys = Vec::new();
-        for listed in listed_keys {
-            let key = self.written_as(node, listed).await?;
-
-            let cursor = scan.cursor.as_deref();
-            let is_unvisited = cursor.is_none_or(|last| key.as_str() > last);
-            if is_unvisited && key.as_str().as_bytes().starts_with(&scan.prefix) {
-                keys.push(key);
-            }
+        if let Some(last) = &scan.cursor {
+            keys.retain(|key| key.as_str() > last.as_str());
         }
-
         keys.sort();
         Ok(keys)
     }
 
+    /// The cursor has the node's own spelling, so that a page asks only about its own keys.
     pub(super) async fn page(&self, node: &NodeId, scan: &Scan) -> Result<Page, RequestError> {
-        let keys = self.keys(node, scan).await?;
-        let entry = |key: &Key, value| RawEntry {
-            key: key.as_str().into(),
-            value,
-        };
-
         let mut page = Page::default();
-        if scan.keys_only {
-            page.entries = keys.iter().map(|key| entry(key, Vec::new())).collect();
-            return Ok(page);
-        }
-
         let mut bytes = 0;
-        for key in keys {
-            // A client may have deleted the key meanwhile.
-            let Some((value, _)) = self.get(node, &key, Consistency::Local).await? else {
+
+        for listed in self.listed_keys(node, scan).await? {
+            let key = self.written_as(node, listed.clone()).await?;
+            if !key.as_str().as_bytes().starts_with(&scan.prefix) {
+                continue;
+            }
+
+            let value = if scan.keys_only {
+                Vec::new()
+            } else if let Some((value, _)) = self.get(node, &key, Consistency::Local).await? {
+                to_stored(&value)
+            } else {
+                // A client has deleted the key meanwhile.
                 continue;
             };
 
-            let value = to_stored(&value);
             bytes += value.len();
-            page.entries.push(entry(&key, value));
+            let key = key.as_str().into();
+            page.entries.push(RawEntry { key, value });
 
-            if page.entries.len() == PAGE_VALUES || bytes > PAGE_BYTES {
-                page.next = Some(key.as_str().to_owned());
+            let is_full = page.entries.len() == PAGE_VALUES || bytes > PAGE_BYTES;
+            if is_full && !scan.keys_only {
+                page.next = Some(listed.as_str().to_owned());
                 break;
             }
         }
+
+        page.entries.sort_by(|one, other| one.key.cmp(&other.key));
         Ok(page)
     }
 }
