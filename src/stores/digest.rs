@@ -3,6 +3,7 @@
 
 use std::collections::HashMap;
 use std::hash::{DefaultHasher, Hash, Hasher};
+use std::time::{Duration, Instant};
 
 use futures_util::future::try_join_all;
 
@@ -10,21 +11,26 @@ use super::StoreClient;
 use crate::base::types::NodeId;
 use crate::client::data::RequestError;
 
-/// The hash of each key, with the hash of its value and whether it expires soon.
+/// The hash of each key, with the hash of its value and the time at which it expires.
 #[derive(Debug, Default)]
-pub(crate) struct Digest(HashMap<u64, (u64, bool)>);
+pub(crate) struct Digest(HashMap<u64, (u64, Option<Instant>)>);
+
+/// Replicas may differ by so much in when they let a key expire.
+const EXPIRY_SKEW: Duration = Duration::from_secs(5);
 
 impl Digest {
-    /// A key that `expires_soon` may be gone from a node that is read a moment later.
-    pub(crate) fn add(&mut self, key: impl Hash, value: impl Hash, expires_soon: bool) {
-        self.0.insert(hash(key), (hash(value), expires_soon));
+    pub(crate) fn add(&mut self, key: impl Hash, value: impl Hash, expiry: Option<Instant>) {
+        self.0.insert(hash(key), (hash(value), expiry));
     }
 
-    fn is_within(&self, other: &Digest) -> bool {
-        self.0.iter().all(|(key, (value, expires_soon))| {
-            let found = other.0.get(key);
-            found.map_or(*expires_soon, |(other, _)| other == value)
-        })
+    /// `other` may lack a key that had expired when the comparison reached its `end`.
+    fn is_within(&self, other: &Digest, end: Instant) -> bool {
+        self.0
+            .iter()
+            .all(|(key, (value, expiry))| match other.0.get(key) {
+                Some((other_value, _)) => other_value == value,
+                None => expiry.is_some_and(|expiry| expiry < end + EXPIRY_SKEW),
+            })
     }
 }
 
@@ -47,6 +53,25 @@ pub(crate) async fn are_equal(client: &dyn StoreClient, nodes: &[NodeId]) -> Res
         })
     }));
     let digests = digests.await?;
-    let is_everywhere = |one: &Digest| digests.iter().all(|other| one.is_within(other));
+
+    let end = Instant::now();
+    let is_everywhere = |one: &Digest| digests.iter().all(|other| one.is_within(other, end));
     Ok(!digests.is_empty() && digests.iter().all(is_everywhere))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn missing_key_is_excused_only_if_it_expired_during_the_comparison() {
+        let start = Instant::now();
+        let mut digest = Digest::default();
+        digest.add("key", "value", Some(start + Duration::from_mins(1)));
+
+        let is_excused_after = |time| digest.is_within(&Digest::default(), start + time);
+
+        assert!(!is_excused_after(Duration::from_secs(10)));
+        assert!(is_excused_after(Duration::from_mins(2)));
+    }
 }

@@ -103,7 +103,7 @@ pub(crate) trait StoreClient: Send + Sync {
             loop {
                 let page = self.scan(node, &scan).await?;
                 for entry in page.entries {
-                    digest.add(entry.key, entry.value, false);
+                    digest.add(entry.key, entry.value, None);
                 }
                 scan.cursor = page.next;
                 if scan.cursor.is_none() {

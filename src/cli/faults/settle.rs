@@ -29,11 +29,11 @@ pub(crate) async fn wait_until_settled(
     let unmet = async |status: &ClusterStatus| {
         let unmet = match store {
             StoreUnderTest::Other(_) => {
-                unmet_engine_condition(status, store, equal, global).await?
+                unmet_engine_condition(status, store, equal, global, limit).await?
             }
-            StoreUnderTest::BuiltIn => unmet_condition(status, equal),
+            StoreUnderTest::BuiltIn => unmet_condition(status, equal).map(str::to_owned),
         };
-        Ok(unmet.map(str::to_owned))
+        Ok(unmet)
     };
     let status = match wait::poll_until(first, global, &Peers::default(), limit, unmet).await {
         Err(error) if error.is_time_stopped() => {
@@ -127,13 +127,14 @@ async fn unmet_engine_condition(
     store: &StoreUnderTest,
     equal: bool,
     global: &GlobalArgs,
-) -> Result<Option<&'static str>, CliError> {
+    limit: Deadline,
+) -> Result<Option<String>, CliError> {
     let is_starting = |row: &NodeRow| {
         let has_ended = row.crash.is_some() || row.cannot_start.is_some();
         matches!(row.state, NodeState::Down | NodeState::Silent) && !has_ended
     };
     if status.nodes.iter().any(is_starting) {
-        return Ok(Some("all running nodes answer"));
+        return Ok(Some("all running nodes answer".to_owned()));
     }
 
     // Without a majority, do not wait for a new leader. In a linearizable store, wait until the old one steps down.
@@ -142,24 +143,30 @@ async fn unmet_engine_condition(
     if status.up == 0 || (!has_majority && !has_sites) {
         let is_linearizable = store.promise().is_some_and(|promise| promise.linearizable);
         let steps_down = is_linearizable && status.leader.is_some();
-        return Ok(steps_down.then_some(NO_MINORITY_LEADER));
+        return Ok(steps_down.then(|| NO_MINORITY_LEADER.to_owned()));
     }
 
     if !ClusterObservation::of(status, store).agrees_on_leader() {
-        return Ok(Some(if has_sites {
+        let unmet = if has_sites {
             condition::SITE_LEADERS
         } else {
             condition::ONE_LEADER
-        }));
+        };
+        return Ok(Some(unmet.to_owned()));
     }
 
     // Comparing the data requires a client for the store.
     if !equal || store.client().is_none() {
         return Ok(None);
     }
-    let is_equal = wait::has_equal_data(status, store, global).await?;
-    if is_equal.is_none() {
-        out::note(global, &format!("note: {}", condition::NOT_COMPARED));
-    }
-    Ok((is_equal == Some(false)).then_some(condition::EQUAL_DATA))
+
+    let unmet = condition::EQUAL_DATA.to_owned();
+    Ok(match wait::compare(status, store, global, limit).await? {
+        Ok(Some(is_equal)) => (!is_equal).then_some(unmet),
+        Ok(None) => {
+            out::note(global, &format!("note: {}", condition::NOT_COMPARED));
+            None
+        }
+        Err(why) => Some(condition::with_cause(unmet, Some(&why))),
+    })
 }

@@ -46,7 +46,8 @@ pub(crate) struct Wait {
     /// How long to wait before the command fails [default: 10s]
     ///
     /// The default is longer while time is slowed down, and for an external store (any store other than the built-in
-    /// one) that is allowed more time to converge after a fault.
+    /// one) that is allowed more time to converge after a fault. For such a store, `equal` reads every key of every
+    /// node within this time.
     #[arg(long, value_name = "DURATION", value_parser = duration)]
     timeout: Option<Duration>,
     #[command(flatten)]
@@ -116,7 +117,7 @@ pub(crate) async fn run(args: &Wait, global: &GlobalArgs) -> Result<(), CliError
     });
     let mut status = poll_until(first, global, &args.peers, limit, async |status| {
         let is_equal = if conditions.contains(&Condition::Equal) {
-            let compared = compare(status, store, global).await?.transpose();
+            let compared = compare(status, store, global, limit).await?.transpose();
             compared.ok_or_else(|| CliError::new(ErrorCode::Unsupported, NOT_COMPARED))?
         } else {
             Ok(false)
@@ -136,26 +137,23 @@ pub(crate) async fn run(args: &Wait, global: &GlobalArgs) -> Result<(), CliError
     out::print_json(&status)
 }
 
-/// Returns whether the running nodes are known to hold the same data; `None` if waiting will not show that.
-pub(crate) async fn has_equal_data(
+/// Returns whether the running nodes hold the same data; `None` if waiting will not show that. The inner error says why
+/// a node cannot be read at present.
+pub(crate) async fn compare(
     status: &ClusterStatus,
     store: &StoreUnderTest,
     global: &GlobalArgs,
-) -> Result<Option<bool>, CliError> {
-    Ok(compare(status, store, global).await?.unwrap_or(Some(false)))
-}
-
-/// The inner error says why a node cannot be read at present.
-async fn compare(
-    status: &ClusterStatus,
-    store: &StoreUnderTest,
-    global: &GlobalArgs,
+    limit: Deadline,
 ) -> Result<Result<Option<bool>, String>, CliError> {
     if store.subject().shows_logs() {
         return Ok(Ok(Some(ClusterObservation::from(status).has_equal_logs())));
     }
     let running = target::find_running(global)?;
-    match running.control.has_equal_data().await {
+    match running
+        .control
+        .has_equal_data_within(limit.remaining())
+        .await
+    {
         Err(ControlError::Rejected(error)) if error.has(ErrorCode::NotObserved) => {
             Ok(Err(error.message))
         }
@@ -174,6 +172,10 @@ impl Deadline {
     pub(crate) fn new(timeout: Duration) -> Deadline {
         let deadline = Instant::now() + timeout;
         Deadline { timeout, deadline }
+    }
+
+    fn remaining(&self) -> Duration {
+        self.deadline.saturating_duration_since(Instant::now())
     }
 }
 

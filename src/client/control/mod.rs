@@ -44,9 +44,6 @@ const LONG_REQUEST_TIMEOUT: Duration = Duration::from_secs(120);
 /// The interval between these pings.
 const PING_INTERVAL: Duration = Duration::from_secs(1);
 
-/// How long a stream of events may be silent. The server sends something every ten seconds.
-const STREAM_TIMEOUT: Duration = Duration::from_secs(25);
-
 #[derive(Debug, Clone)]
 pub(crate) struct ControlClient {
     http: Client,
@@ -74,7 +71,6 @@ impl ControlClient {
             .default_headers(action::headers())
             .no_proxy()
             .connect_timeout(REQUEST_TIMEOUT)
-            .read_timeout(LONG_REQUEST_TIMEOUT.max(STREAM_TIMEOUT))
             .pool_max_idle_per_host(1)
             .tcp_nodelay(true)
             .build()?;
@@ -241,6 +237,19 @@ impl ControlClient {
             let response = client.execute(request).await?;
             client.read(response).await
         };
+
+        let answer = self.while_server_lives(answer).await;
+        answer.map_err(|error| match error {
+            ControlError::TimedOut => unanswered_change(),
+            error => error,
+        })
+    }
+
+    /// Waits for `answer` as long as the server answers pings.
+    async fn while_server_lives<T>(
+        &self,
+        answer: impl Future<Output = Result<T, ControlError>>,
+    ) -> Result<T, ControlError> {
         let silence = async {
             loop {
                 tokio::time::sleep(PING_INTERVAL).await;
@@ -249,15 +258,12 @@ impl ControlClient {
                 }
             }
         };
-        let answer = tokio::select! {
+
+        tokio::select! {
             biased;
             answer = answer => answer,
             () = silence => Err(ControlError::TimedOut),
-        };
-        answer.map_err(|error| match error {
-            ControlError::TimedOut => unanswered_change(),
-            error => error,
-        })
+        }
     }
 
     async fn ping(&self) -> Result<(), ControlError> {
@@ -383,7 +389,7 @@ impl ControlClient {
         if response.status().is_success() {
             return Ok(response);
         }
-        let body = response.text().await.unwrap_or_default();
+        let body = self.text(response).await.unwrap_or_default();
         match serde_json::from_str::<ErrorBody>(&body) {
             Ok(body) => Err(ControlError::Rejected(body.error)),
             Err(_) => Err(ControlError::UnexpectedResponse(body)),
@@ -442,7 +448,9 @@ impl Lines {
                 return Some(line);
             }
             self.searched = self.buffer.len();
-            let chunk = self.response.chunk().await.ok()??;
+
+            let read = tokio::time::timeout(LONG_REQUEST_TIMEOUT, self.response.chunk()).await;
+            let chunk = read.ok()?.ok()??;
             self.buffer.extend_from_slice(&chunk);
         }
     }

@@ -1023,8 +1023,11 @@ fn engine_routes(api: &mut Document) {
     )
     .rules(
         "The answer is null for the built-in store, and if the data cannot be compared. \
-         It is 503 if the server cannot read one of the nodes.",
+         It is 503 if the server cannot read one of the nodes, or not all keys in time. \
+         `timeoutMs` has the default and the maximum of `GET /api/wait`, and a comparison \
+         gets at least one second.",
     )
+    .number("timeoutMs", "After this time the answer is 503")
     .ok::<Option<bool>>();
     api.control(
         "nodeStatus",

@@ -1,7 +1,6 @@
 //! The route that waits until conditions hold.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use axum::extract::State;
 use axum::response::Response;
@@ -23,8 +22,6 @@ use crate::trials::harness::cluster_observation::ClusterObservation;
 use crate::trials::harness::condition::{
     Condition, NO_ROLES, NOT_COMPARED, POLL_INTERVAL, default_timeout, with_cause,
 };
-
-const MAX_TIMEOUT_MS: u64 = 86_400_000;
 
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
@@ -76,20 +73,12 @@ impl WaitQuery {
         let texts = self.lists.iter().flat_map(|list| list.split(','));
         texts.map(parse_condition).collect()
     }
-
-    fn timeout(&self) -> Result<Option<Duration>, String> {
-        if self.timeout_ms.is_some_and(|time| time > MAX_TIMEOUT_MS) {
-            return Err(format!("timeoutMs is a number up to {MAX_TIMEOUT_MS}"));
-        }
-
-        Ok(self.timeout_ms.map(Duration::from_millis))
-    }
 }
 
 /// Answers with the status in which all conditions hold, or with a sentence that names the unmet ones.
 async fn poll(shared: &Arc<ControlState>, query: &WaitQuery) -> Result<Response, HostError> {
     let mut conditions = query.conditions().map_err(HostError::InvalidRequest)?;
-    let limit = query.timeout().map_err(HostError::InvalidRequest)?;
+    let limit = checks::parse_timeout(query.timeout_ms).map_err(HostError::InvalidRequest)?;
 
     let store = shared.host.store();
     if !Visible::of(&store).roles && conditions.iter().any(Condition::needs_roles) {
@@ -102,7 +91,7 @@ async fn poll(shared: &Arc<ControlState>, query: &WaitQuery) -> Result<Response,
         let status = query_status(shared).await;
         let has_equal_data = match shared.other_store() {
             _ if !conditions.contains(&Condition::Equal) => Ok(false),
-            Some(host) => checks::has_equal_data(host)
+            Some(host) => checks::has_equal_data(host, limit.saturating_sub(began.elapsed()))
                 .await
                 .ok_or_else(|| HostError::Unsupported(NOT_COMPARED.to_owned()))?,
             None => Ok(ClusterObservation::from(&status).has_equal_logs()),

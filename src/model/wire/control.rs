@@ -19,6 +19,9 @@ use crate::model::wire::violation::SafetyViolation;
 
 pub(crate) const STATUS_VERSION: u32 = 1;
 
+/// The largest value of the parameter `timeoutMs`: one day.
+pub(crate) const MAX_TIMEOUT_MS: u64 = 86_400_000;
+
 /// The response header with this program's version.
 pub(crate) const VERSION_HEADER: &str = "x-cluster-version";
 

@@ -22,7 +22,8 @@ pub(crate) fn pause_after_poll(took: Duration) -> Duration {
     (3 * took).clamp(POLL_INTERVAL, MAX_POLL_INTERVAL)
 }
 
-pub(crate) const NOT_COMPARED: &str = "the data of the nodes is not compared: cluster cannot list the keys of this store, or that takes more than 3 s";
+pub(crate) const NOT_COMPARED: &str =
+    "the data of the nodes is not compared: cluster cannot list the keys of this store";
 
 pub(crate) const NO_ROLES: &str = "the nodes of this store report no roles";
 

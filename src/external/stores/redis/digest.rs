@@ -3,8 +3,9 @@
 //! `DUMP` would not do: equal values differ in their encoding and order, above all after a replica has loaded a
 //! snapshot. So each type is read with its own command, and what has no order is sorted.
 //!
-//! The comparison covers neither the times at which keys expire nor the consumer groups of streams. `wait equal` fails
-//! if reading the replicas takes more than 3 s.
+//! The comparison covers neither the times at which keys expire nor the consumer groups of streams.
+
+use std::time::{Duration, Instant};
 
 use redis::{Cmd, InfoDict, Value as Reply};
 
@@ -16,8 +17,6 @@ use crate::stores::digest::Digest;
 
 /// The values of about so many keys are in memory at once.
 const PAGE_KEYS: usize = 256;
-/// Longer than a comparison may take, in milliseconds.
-const SOON_MS: i64 = 5_000;
 
 /// One member, field or entry of a value, such as a field's name and its content.
 type Element = Vec<Vec<u8>>;
@@ -92,9 +91,13 @@ async fn add_keys(
 
         if expires_in != TTL_OF_MISSING_KEY {
             // Before Redis 7, each replica computes the time of expiry itself. So only its presence is compared.
-            let expires = expires_in >= 0;
-            let expires_soon = expires && expires_in < SOON_MS;
-            digest.add((database, key), (kind, elements, expires), expires_soon);
+            let lifetime = u64::try_from(expires_in).ok().map(Duration::from_millis);
+            let expiry = lifetime.and_then(|lifetime| Instant::now().checked_add(lifetime));
+            digest.add(
+                (database, key),
+                (kind, elements, lifetime.is_some()),
+                expiry,
+            );
         }
     }
     Ok(())
