@@ -129,7 +129,8 @@ impl<F: Read + Seek> Frames<F> {
         let end = self.position + HEAD as u64 + u64::from(length);
         if crc32fast::hash(&content) != content_sum {
             let what = "a frame's content has the wrong checksum";
-            return match end == self.length {
+            // Only preallocated zeros may follow the last frame.
+            return match self.is_zero_from_here()? {
                 true => self.torn(what),
                 false => Err(self.damaged(what)),
             };
@@ -244,6 +245,27 @@ mod tests {
         }
         let zeros = [first.clone(), vec![0; 5000]].concat();
         assert_eq!(read_all(&zeros).unwrap().1, Some(first.len() as u64));
+    }
+
+    #[test]
+    fn frame_that_is_torn_in_preallocated_space_is_truncated() {
+        let first = frame(b"one");
+        let second = frame(b"two and more");
+        let synced = first.len() as u64;
+
+        for lost in 1..second.len() {
+            let mut without_start = second.clone();
+            without_start[..lost].fill(0);
+            let without_end = &second[..second.len() - lost];
+
+            for torn in [&without_start[..], without_end] {
+                let log = [&first, torn, &[0; 5000]].concat();
+                let read = read_synced(&log, synced).unwrap();
+
+                assert_eq!(read, (vec![b"one".to_vec()], Some(synced)), "{lost}");
+                assert!(read_synced(&log, synced + 1).is_err(), "{lost}");
+            }
+        }
     }
 
     #[test]

@@ -1,11 +1,14 @@
 //! All operations on files. Each names itself in its error, counts its syncs, and can be made to fail by a test.
 
 use std::fs::{self, File, OpenOptions};
-use std::io::{Error, Seek, Write};
-use std::os::unix::fs::MetadataExt;
+use std::io::{Error, Seek, SeekFrom, Write};
+use std::ops::Range;
+use std::os::unix::fs::{FileExt, MetadataExt};
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
+
+use tracing::debug;
 
 use crate::replica::disk::DiskError;
 use crate::replica::disk::disk_faults::DiskFaults;
@@ -93,7 +96,12 @@ impl Io {
 
     /// Opens a file for writing at its end.
     pub(crate) fn append_to(&self, path: &Path) -> Result<File, DiskError> {
-        let open = |()| OpenOptions::new().append(true).open(path);
+        // In append mode, a write would land behind preallocated zeros.
+        let open = |()| {
+            let mut file = OpenOptions::new().write(true).open(path)?;
+            file.seek(SeekFrom::End(0))?;
+            Ok(file)
+        };
         self.count_operation()
             .and_then(open)
             .map_err(failed("open", path))
@@ -128,6 +136,17 @@ impl Io {
             Err(error) => file.write_all(&bytes[..bytes.len() / 2]).and(Err(error)),
         };
         written.map_err(failed("write", path))
+    }
+
+    /// Fills `range` with zeros, and keeps the current position. `fallocate` would not do, because the file system would
+    /// still have to record each block that is written first.
+    pub(crate) fn preallocate(&self, file: &File, range: Range<u64>) {
+        let zeros = vec![0; (range.end - range.start) as usize];
+
+        // On a disk that is nearly full, the file grows with each write instead.
+        if let Err(error) = file.write_all_at(&zeros, range.start) {
+            debug!(%error, "the log is not preallocated");
+        }
     }
 
     /// Returns once all written data is on the device.

@@ -12,6 +12,9 @@
 //!
 //! Each batch of records becomes one frame at the end of the last log, and is synced before the next batch.
 //!
+//! A sync of a file that has grown must also write its new size. So a busy log is preallocated with zeros, which later
+//! frames overwrite. Closing the log cuts them off, and after a crash they count as an interrupted write.
+//!
 //! Compaction never copies entries. It begins a new log, and a thread writes a snapshot once that frees at least as
 //! many bytes of old logs as the snapshot takes. The cost of compaction is therefore proportional to the data written
 //! since the last one, whatever the size of the store. The old logs stay until the snapshot is complete.
@@ -69,6 +72,8 @@ pub struct FileDisk {
     log: Option<File>,
     /// The synced length of the last log, in bytes.
     synced: u64,
+    /// The position in the last log up to which there may be preallocated zeros.
+    preallocated: u64,
     /// Earlier logs that no snapshot replaces yet, oldest first.
     closed: Vec<ClosedLog>,
     /// The index of the last entry in the logs.
@@ -93,6 +98,15 @@ struct ClosedLog {
 
 /// The size in bytes above which a batch is written as several frames.
 const MAX_BATCH: usize = 16 << 20;
+
+/// A log is preallocated from this size on, in bytes, so that a quiet node takes no space for it.
+const MIN_PREALLOCATED_LOG: u64 = 16 << 10;
+
+/// After a larger frame, writing zeros would cost more than it saves.
+const MAX_PREALLOCATING_FRAME: usize = 16 << 10;
+
+/// A log doubles with each preallocation, but grows by at most so many bytes.
+const MAX_PREALLOCATION: u64 = 256 << 10;
 
 /// The error after a file in use was deleted or moved: data written to it would be lost.
 fn file_moved(path: &Path) -> DiskError {
@@ -216,6 +230,7 @@ impl FileDisk {
             number: 0,
             log: None,
             synced: 0,
+            preallocated: 0,
             closed: Vec::new(),
             last: 0,
             hard_state: HardState::default(),
@@ -270,6 +285,14 @@ impl FileDisk {
         };
         let frame = frame(content);
         let written = self.io.write(log, &path, &frame);
+
+        let end = self.synced + frame.len() as u64;
+        let has_grown = end > self.preallocated;
+        if has_grown && end >= MIN_PREALLOCATED_LOG && frame.len() <= MAX_PREALLOCATING_FRAME {
+            self.preallocated = end + end.min(MAX_PREALLOCATION);
+            self.io.preallocate(log, end..self.preallocated);
+        }
+
         if let Err(error) = written.and_then(|()| self.io.sync(log, &path)) {
             // These bytes may not be on the device, so they must not be read later. If truncating fails as well,
             // `recover` tries again.
@@ -281,7 +304,24 @@ impl FileDisk {
         if !self.io.is_in_place(log, &path) {
             return Err(file_moved(&path));
         }
-        self.synced += frame.len() as u64;
+        self.synced = end;
+        Ok(())
+    }
+
+    /// Cuts off the preallocated zeros. Returns once a power failure cannot bring them back.
+    fn trim(&mut self) -> Result<(), DiskError> {
+        let path = self.log_path(self.number);
+        let Some(log) = self.log.as_ref().filter(|_| self.preallocated > self.synced) else {
+            return Ok(());
+        };
+
+        // Another file may have the name now.
+        if !self.io.is_in_place(log, &path) {
+            return Err(file_moved(&path));
+        }
+
+        self.io.truncate(&path, self.synced)?;
+        self.preallocated = 0;
         Ok(())
     }
 
@@ -295,6 +335,7 @@ impl FileDisk {
     fn begin_log(&mut self, number: u64, previous_length: Option<u64>) -> Result<(), DiskError> {
         let log = self.io.create(&self.log_path(number))?;
         (self.number, self.log, self.synced) = (number, Some(log), 0);
+        self.preallocated = 0;
         self.write_head(previous_length)
     }
 
@@ -316,6 +357,8 @@ impl FileDisk {
 
     /// Closes the last log and begins a new one.
     fn rotate(&mut self) -> Result<(), DiskError> {
+        self.trim()?;
+
         let closed = ClosedLog {
             number: self.number,
             length: self.synced,
@@ -539,6 +582,8 @@ impl Disk for FileDisk {
 
     fn tear(&mut self) -> Result<bool, DiskError> {
         let _ = self.finish_background();
+        self.trim()?;
+
         let path = self.log_path(self.number);
         // Taking the log out forgets the synced length, so the next start has to find the torn frame.
         let Some(mut log) = self.log.take() else {
@@ -569,6 +614,7 @@ impl Drop for FileDisk {
         // After a normal exit the node knows which entries are committed. If another leader's log replaces them later,
         // it reports them as lost.
         let _ = self.flush();
+        let _ = self.trim();
         self.mark.sync(&self.io);
     }
 }

@@ -126,6 +126,7 @@ impl FileDisk {
             // A killed process may have left data that was written but not synced. From now on the node relies on it.
             self.io.sync(&log, &path)?;
             (self.number, self.log, self.synced) = (number, Some(log), length);
+            self.preallocated = 0;
         }
         self.closed = logs;
         remove_partial_files(&self.io, &self.directory)?;
