@@ -484,9 +484,11 @@ impl Plan {
         let PlanStep::Fault { number, fault, .. } = &timed.step else {
             return false;
         };
-        let ends =
-            |other: &TimedStep| other.at == timed.at && other.step == PlanStep::Heal(*number);
-        fault.kills() && self.steps.iter().any(ends)
+
+        let earlier = self.steps.partition_point(|other| other.at < timed.at);
+        let later = self.steps[earlier..].iter();
+        let mut simultaneous = later.take_while(|other| other.at == timed.at);
+        fault.kills() && simultaneous.any(|other| other.step == PlanStep::Heal(*number))
     }
 
     /// Returns an error if the plan cannot be run: it names something that does not exist, or a value is out of range.

@@ -10,6 +10,7 @@ use serde::Serialize;
 use crate::base::event::Event;
 use crate::model::plan::Micros;
 use crate::model::wire::messages::MessageCounts;
+use crate::trials::chaos::intervals::Intervals;
 use crate::trials::chaos::run_facts::effective_faults;
 use crate::trials::harness::recorded_run::{RecordedFault, RecordedOperation, RecordedRun};
 
@@ -114,8 +115,14 @@ pub(crate) fn measure(run: &RecordedRun) -> Measures {
     }
 }
 
+fn times_of_faults(run: &RecordedRun) -> Intervals {
+    let times = effective_faults(run).map(|fault| fault.from..fault.until.unwrap_or(Micros::MAX));
+    Intervals::new(times.collect())
+}
+
 fn outside_faults(run: &RecordedRun) -> OutsideFaults {
-    let is_outside = |at: Micros| !run.faults.iter().any(|fault| fault.is_active(at));
+    let faults = times_of_faults(run);
+    let is_outside = |at: Micros| !faults.touches(at, at);
     let invoked = || {
         run.scheduled()
             .filter(|operation| is_outside(operation.due_at))
@@ -180,13 +187,14 @@ pub(super) fn periods_without_writes(
     let mut acknowledged_at = Vec::from_iter(acknowledged.map(|write| write.returned_at));
     acknowledged_at.sort_unstable();
 
+    let waits = Intervals::new(writes.iter().copied().map(wait_of).collect());
     let is_long = |period: &Range<Micros>| period.end > period.start + min_length;
     let mut periods = Vec::new();
     let mut previous = first;
     for next in acknowledged_at.into_iter().chain([end]) {
         let gap = previous..next;
         if is_long(&gap) {
-            periods.extend(waiting_period(writes, gap).filter(is_long));
+            periods.extend(waiting_period(&waits, gap).filter(is_long));
         }
         previous = previous.max(next);
     }
@@ -195,19 +203,14 @@ pub(super) fn periods_without_writes(
 
 /// Returns the part of a `gap` between acknowledgements from the first to the last moment at which a client waited for
 /// a write, even if none waited in between. A client that waits for a read shows nothing about writes.
-fn waiting_period(writes: &[&RecordedOperation], gap: Range<Micros>) -> Option<Range<Micros>> {
-    // A client still waits for an operation that was never completed.
-    let returned_at = |write: &RecordedOperation| match write.returned {
-        Some(_) => write.returned_at,
-        None => Micros::MAX,
-    };
-    let waiting = writes
-        .iter()
-        .filter(|write| write.invoked_at < gap.end && returned_at(write) > gap.start);
+fn waiting_period(waits: &Intervals, gap: Range<Micros>) -> Option<Range<Micros>> {
+    let waiting = waits.hull_around(&gap)?;
+    Some(waiting.start.max(gap.start)..waiting.end.min(gap.end))
+}
 
-    let from = waiting.clone().map(|write| write.invoked_at).min()?;
-    let until = waiting.map(|write| returned_at(write)).max()?;
-    Some(from.max(gap.start)..until.min(gap.end))
+/// A client still waits for an operation that was never completed.
+fn wait_of(write: &RecordedOperation) -> Range<Micros> {
+    write.invoked_at..write.returned.map_or(Micros::MAX, |_| write.returned_at)
 }
 
 /// Returns the last fault that was active when the outage began, or else the first that began
@@ -229,12 +232,13 @@ fn cause<'a>(run: &'a RecordedRun, outage: &Range<Micros>) -> Option<&'a Recorde
 /// Returns the latency before the first fault, during faults, and between or after them.
 fn latencies(run: &RecordedRun) -> [Latency; 3] {
     let first_fault = effective_faults(run).map(|fault| fault.from).min();
+    let faults = times_of_faults(run);
     let [mut before, mut during, mut after] = [Vec::new(), Vec::new(), Vec::new()];
 
     for operation in run.scheduled().filter(|operation| operation.is_answered()) {
         let took = operation.returned_at.saturating_sub(operation.due_at);
 
-        if effective_faults(run).any(|fault| overlaps(fault, operation)) {
+        if faults.touches(operation.due_at, operation.returned_at) {
             during.push(took);
         } else if first_fault.is_none_or(|first| operation.due_at < first) {
             before.push(took);
@@ -243,10 +247,6 @@ fn latencies(run: &RecordedRun) -> [Latency; 3] {
         }
     }
     [before, during, after].map(latency)
-}
-
-fn overlaps(fault: &RecordedFault, operation: &RecordedOperation) -> bool {
-    fault.from <= operation.returned_at && fault.until.is_none_or(|until| operation.due_at < until)
 }
 
 fn latency(mut latencies: Vec<Micros>) -> Latency {

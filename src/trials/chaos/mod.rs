@@ -34,6 +34,7 @@ mod engine_tests;
 mod fault_choice;
 mod fault_schedule;
 mod final_log;
+mod intervals;
 mod leaders;
 pub(crate) mod live;
 pub(crate) mod loss_causes;

@@ -1,7 +1,7 @@
 //! Plays a plan in the simulator: the same schedule in virtual time, with all invariants checked
 //! after every event.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
 use crate::base::sync::Mutex;
@@ -73,8 +73,6 @@ fn planned_fault(timed: &TimedStep) -> Option<(u32, String)> {
 struct SimulatedRecorder {
     recorder: OperationRecorder,
     losses: SimulatedLosses,
-    /// The index of each key, in the order of first use.
-    keys: BTreeMap<String, usize>,
     /// The number of clients of the plan. Those with higher numbers perform the final reads.
     clients: usize,
     /// The faults of the plan in words, by their numbers.
@@ -122,7 +120,7 @@ impl SimulatedRecorder {
                 reading,
                 ..
             } => {
-                let key = self.key_index(key.as_str());
+                let key = self.recorder.key_index(key.as_str());
                 let client = usize::from(client);
                 self.recorder.invoke(RecordedOperation {
                     is_final: client >= self.clients,
@@ -178,11 +176,6 @@ impl SimulatedRecorder {
         }
     }
 
-    fn key_index(&mut self, key: &str) -> usize {
-        let next = self.keys.len();
-        *self.keys.entry(key.to_owned()).or_insert(next)
-    }
-
     /// The cluster has converged, so the leader's store is as good as a linearizable read.
     fn record_final_read(&mut self, node: NodeIndex, key: &str, seen: JsonText, at: Micros) {
         let reading = if *self.final_leader.get_or_insert(node) == node {
@@ -192,7 +185,7 @@ impl SimulatedRecorder {
         };
 
         let process = FINAL_READER + usize::from(node);
-        let key = self.key_index(key);
+        let key = self.recorder.key_index(key);
         let number = self.recorder.invoke(RecordedOperation {
             is_final: true,
             asked: Some(node_id(node)),
@@ -204,12 +197,11 @@ impl SimulatedRecorder {
 
     /// Returns the run, with its keys in the order of the simulator's `history`.
     fn into_run(self, history: &History) -> RecordedRun {
-        let mut new_indexes = vec![0; self.keys.len()];
-        for (name, index) in &self.keys {
-            new_indexes[*index] = history.keys.iter().position(|key| key == name).unwrap_or(0);
-        }
-
         let mut run = self.recorder.run;
+        let in_history = HashMap::<&String, usize>::from_iter(history.keys.iter().zip(0..));
+        let new_index = |key| in_history.get(key).copied().unwrap_or(0);
+        let new_indexes = Vec::from_iter(run.keys.iter().map(new_index));
+
         for operation in &mut run.operations {
             operation.key = new_indexes[operation.key];
         }

@@ -1,5 +1,6 @@
 //! Records the operations and faults of a run, live or simulated.
 
+use std::collections::HashMap;
 use std::sync::{Arc, MutexGuard};
 
 use crate::base::sync::Mutex;
@@ -14,6 +15,8 @@ pub(crate) struct OperationRecorder {
     pub(crate) run: RecordedRun,
     /// The number of invocations and completions so far.
     events: usize,
+    /// The position of each key in the run.
+    key_indexes: HashMap<String, usize>,
 }
 
 /// A recorder for clients and a nemesis that run at the same time.
@@ -39,20 +42,22 @@ impl OperationRecorder {
     /// Continues a run that has no operations yet.
     pub(crate) fn new(run: RecordedRun) -> OperationRecorder {
         OperationRecorder {
+            key_indexes: run.keys.iter().cloned().zip(0..).collect(),
             run,
-            ..OperationRecorder::default()
+            events: 0,
         }
     }
 
     /// Returns the index of a key, and adds the key if it is new.
     pub(crate) fn key_index(&mut self, key: &str) -> usize {
-        let keys = &mut self.run.keys;
-        keys.iter()
-            .position(|known| known == key)
-            .unwrap_or_else(|| {
-                keys.push(key.to_owned());
-                keys.len() - 1
-            })
+        if let Some(index) = self.key_indexes.get(key) {
+            return *index;
+        }
+
+        let index = self.run.keys.len();
+        self.run.keys.push(key.to_owned());
+        self.key_indexes.insert(key.to_owned(), index);
+        index
     }
 
     /// Records an invocation and returns the number of the operation.
