@@ -66,6 +66,8 @@ pub(crate) struct Stepper {
     /// The highest number of a fault so far. It starts at 1, so the first fault gets 2. The seeds of
     /// `inject_for_clients` depend on the numbers, so another start would change the runs.
     last_fault: u32,
+    /// All faults up to this number are healed.
+    last_healed: u32,
     /// When faults end by themselves, and their numbers.
     ends: BTreeSet<(Nanos, u32)>,
     /// Faults on the links between clients and nodes.
@@ -94,6 +96,7 @@ impl Stepper {
         Stepper {
             world,
             last_fault: 1,
+            last_healed: 0,
             ends: BTreeSet::new(),
             client_links: DeliveryRules::seeded(seed ^ CLIENTS_SALT),
         }
@@ -196,9 +199,11 @@ impl Stepper {
     /// Ends all faults. [`Stepper::kill`] injects none, so its nodes stay dead.
     pub(crate) fn heal(&mut self) {
         self.ends.clear();
-        for number in 1..=self.last_fault {
+        for number in self.last_healed + 1..=self.last_fault {
             self.heal_fault(number);
         }
+
+        self.last_healed = self.last_fault;
         self.world.faulty_until = self.world.now;
     }
 

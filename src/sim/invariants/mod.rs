@@ -56,6 +56,9 @@ pub(super) struct InvariantChecker {
     /// The first node that named a cluster in a message, and that cluster.
     pub(super) cluster: Option<(NodeIndex, ClusterId)>,
     events_checked: u64,
+    full_checks: u64,
+    /// The number of the event after which the next full check is due.
+    next_full_check: u64,
 }
 
 /// What the checker remembers of one node.
@@ -124,6 +127,8 @@ impl InvariantChecker {
             fewest_voters: plan.nodes,
             cluster: None,
             events_checked: 0,
+            full_checks: 0,
+            next_full_check: whole_state::FULL_CHECK_INTERVAL,
         }
     }
 

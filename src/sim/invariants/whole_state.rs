@@ -7,8 +7,9 @@ use crate::replica::protocol::Node;
 use crate::sim::node_invariants::BOUNDED_MEMORY;
 use crate::sim::world::World;
 
-/// The events between two checks of all nodes.
-const FULL_CHECK_INTERVAL: u64 = 1000;
+/// The events between two checks of all nodes. If a node has more keys or entries, each of them adds an event, so that
+/// the checks take the same share of the time in a long run.
+pub(super) const FULL_CHECK_INTERVAL: u64 = 1000;
 
 /// Comparing a store is the slowest check, so the nodes take turns. Each has one in so many full checks.
 const STORE_CHECK_ROTATION: u64 = 16;
@@ -25,14 +26,27 @@ impl World {
         self.checker.events_checked += 1;
         let events = self.checker.events_checked;
 
-        if events.is_multiple_of(FULL_CHECK_INTERVAL) {
-            let turn = events / FULL_CHECK_INTERVAL % STORE_CHECK_ROTATION;
+        if events == self.checker.next_full_check {
+            self.checker.next_full_check += FULL_CHECK_INTERVAL.max(self.largest_state());
+            self.checker.full_checks += 1;
+
+            let turn = self.checker.full_checks % STORE_CHECK_ROTATION;
             self.check_logs_and_stores(|node_index| u64::from(node_index) == turn);
             self.check_members_and_limits();
         }
         if self.plan.expect == Expect::OneLeader && events.is_multiple_of(LEADER_CHECK_INTERVAL) {
             self.check_single_leader();
         }
+    }
+
+    /// Returns the most items or entries that a running node has.
+    fn largest_state(&self) -> u64 {
+        let nodes = self
+            .node_indices()
+            .filter_map(|index| self.running_node(index));
+        let sizes = nodes.map(|node| node.store().items().max(node.log().len()));
+
+        sizes.max().unwrap_or(0) as u64
     }
 
     /// Checks a cluster that has converged at the end of its run.

@@ -19,7 +19,7 @@ use crate::trials::scenario::narration::Narration;
 use crate::trials::scenario::state_conditions::State;
 use crate::trials::scenario::truth::Truth;
 
-/// `keys` are all keys of the scenario.
+/// `keys` are those that `equal` compares on a store that shows no logs.
 pub(super) async fn evaluate<D: ClusterDriver>(
     condition: &Condition,
     state: State<'_>,

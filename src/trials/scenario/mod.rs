@@ -106,11 +106,28 @@ pub(crate) async fn play_live(
     Ok(played)
 }
 
-/// Plays and records a scenario in virtual time. The same seed gives the same run.
+/// Plays a scenario in virtual time. The same seed gives the same run.
 pub fn play_simulated(scenario: &Scenario, seed: u64, log: LogFn<'_>) -> PlayedScenario {
+    let driver = SimulatedDriver::new(&simulation_of(scenario, seed));
+    play_on_simulator(scenario, driver, seed, log)
+}
+
+/// Plays the same run as [`play_simulated`], and makes its recording for a page.
+pub(crate) fn record_simulated(scenario: &Scenario, seed: u64, log: LogFn<'_>) -> PlayedScenario {
     let setup = &scenario.setup;
     let words = Lang::En.recorded_words(setup.mode, setup.safeguards);
     let driver = SimulatedDriver::recorded(&simulation_of(scenario, seed), words);
+
+    play_on_simulator(scenario, driver, seed, log)
+}
+
+fn play_on_simulator(
+    scenario: &Scenario,
+    driver: SimulatedDriver,
+    seed: u64,
+    log: LogFn<'_>,
+) -> PlayedScenario {
+    let setup = &scenario.setup;
 
     // The invariants of the nodes assume that enough disks survive and that no rule is missing. Their first violation
     // ends the simulation.

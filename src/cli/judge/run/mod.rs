@@ -226,8 +226,13 @@ impl Experiment<'_> {
     }
 
     fn simulate(&self, log: LogFn<'_>) -> RawRun {
+        let play = match self.args.html {
+            Some(_) => scenario::record_simulated,
+            None => scenario::play_simulated,
+        };
+
         RawRun {
-            played: scenario::play_simulated(&self.scenario, self.seed, log),
+            played: play(&self.scenario, self.seed, log),
             store: StoreUnderTest::BuiltIn,
         }
     }

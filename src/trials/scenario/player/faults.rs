@@ -326,10 +326,15 @@ impl<D: ClusterDriver> Player<'_, D> {
 
     /// Ends the open records of a revived node that are not among the active faults: its kills, and faults whose
     /// healing has failed. An active fault, such as an isolation, goes on.
-    fn end_untracked_faults(&self, node: &NodeId, at: Micros) {
+    fn end_untracked_faults(&mut self, node: &NodeId, at: Micros) {
         let records = &mut self.recorder.lock().run.faults;
 
-        for (index, record) in records.iter_mut().enumerate() {
+        let unchecked = records.iter().skip(self.ended_faults);
+        self.ended_faults += unchecked
+            .take_while(|record| record.until.is_some())
+            .count();
+
+        for (index, record) in records.iter_mut().enumerate().skip(self.ended_faults) {
             let is_active = self.active_faults.iter().any(|fault| fault.record == index);
             if record.nodes == std::slice::from_ref(node) && !is_active {
                 record.until.get_or_insert(at);

@@ -36,7 +36,7 @@ mod waits;
 mod workload;
 
 use std::cell::RefCell;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashSet};
 
 use tokio_util::sync::CancellationToken;
 
@@ -96,6 +96,8 @@ struct Player<'l, D> {
     selectors: Selectors,
     leadership: Leadership,
     active_faults: Vec<StepFault>,
+    /// So many of the first recorded faults are known to have ended.
+    ended_faults: usize,
     triggers: Vec<ArmedTrigger>,
     triggered_faults: Vec<TriggeredFault>,
     /// The `always` conditions that currently apply.
@@ -188,6 +190,7 @@ impl<'l, D: ClusterDriver> Player<'l, D> {
             selectors: Selectors::new(seed),
             leadership: Leadership::default(),
             active_faults: Vec::new(),
+            ended_faults: 0,
             triggers: Vec::new(),
             triggered_faults: Vec::new(),
             always: Vec::new(),
@@ -327,10 +330,12 @@ fn seconds(time: Micros) -> f64 {
 
 /// Returns the keys of all operations, in the order of their first use.
 fn keys(scenario: &Scenario) -> Vec<String> {
-    let mut keys: Vec<String> = Vec::new();
+    let mut seen = HashSet::new();
+    let mut keys = Vec::new();
+
     for step in &scenario.steps {
         if let Action::Operation(operation) = &step.action
-            && !keys.iter().any(|key| key == operation.key.as_str())
+            && seen.insert(operation.key.as_str())
         {
             keys.push(operation.key.as_str().to_owned());
         }

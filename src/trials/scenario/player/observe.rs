@@ -188,9 +188,11 @@ impl<D: ClusterDriver> Player<'_, D> {
         condition: &Condition,
         observed: &ClusterObservation,
     ) -> Truth {
-        let keys = match condition.equal {
-            Some(_) => readable_keys(&self.driver, &self.recorder.lock()),
-            None => Vec::new(),
+        let compares_values = condition.equal.is_some() && !self.driver.subject().shows_logs();
+        let keys = if compares_values {
+            readable_keys(&self.driver, &self.recorder.lock())
+        } else {
+            Vec::new()
         };
         let state = State {
             observed,
