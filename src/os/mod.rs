@@ -12,7 +12,7 @@
 //! | `platform` | chooses between the mechanisms of Linux and the portable ones |
 //! | `desktop_files` | recognizes files such as `.DS_Store` |
 //! | `text_file` | reads a file of settings as text |
-//! | `checksum` | adds the contents of a file to a checksum |
+//! | `checksum` | the checksum of a file |
 //! | `memory` | how much memory the data of a command may take |
 
 pub(crate) mod checksum;

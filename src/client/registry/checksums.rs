@@ -4,7 +4,7 @@
 //! Each node has one checksum over the names and the contents of its files. Other files in the directory do not count.
 
 use std::collections::BTreeMap;
-use std::fs::{self, File};
+use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 
@@ -156,5 +156,6 @@ fn list_files(path: &Path, files: &mut Vec<PathBuf>) -> io::Result<()> {
 
 fn add_file(hasher: &mut Hasher, path: &Path) -> io::Result<()> {
     hasher.update(path.file_name().unwrap_or_default().as_encoded_bytes());
-    checksum::add_contents(hasher, File::open(path)?)
+    checksum::of_file(path)?.add_to(hasher);
+    Ok(())
 }

@@ -15,11 +15,12 @@ use crate::base::glob::name_matches;
 use crate::os::text_file;
 
 /// The lines of `.dockerignore`. The last one that applies to a path decides.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(super) struct Ignore {
     rules: Vec<Rule>,
 }
 
+#[derive(Clone)]
 struct Rule {
     /// Matches each path to which the line applies.
     paths: Regex,

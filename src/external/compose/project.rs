@@ -10,6 +10,7 @@ use anyhow::{Result, bail};
 use serde_json::Value;
 
 use super::keys::Level;
+use super::layers::ImageFiles;
 use super::service::{self, Build, DeclaredService};
 use super::storage::DeclaredVolume;
 use super::variables::Interpolator;
@@ -46,6 +47,8 @@ pub(super) struct Project {
     pub(super) named_networks: BTreeMap<String, String>,
     /// Each `build` that has its image, by the name of that image. Services usually share one.
     pub(super) builds: BTreeMap<String, Build>,
+    /// The files of the images so far, by the services that share a build.
+    pub(super) listed_images: BTreeMap<Vec<String>, Vec<ImageFiles>>,
     /// Present if the builds must run all their steps. It becomes part of the names of their layers.
     pub(super) new_generation: Option<String>,
     /// Present if the mounts are real.

@@ -1,6 +1,5 @@
 //! Says from what the files of a service are made, so that `up` can tell whether they have changed.
 
-use std::fs::File;
 use std::hash::Hash;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
@@ -72,21 +71,27 @@ impl Files {
     }
 
     /// As in Docker, a file counts by its mode and its contents, and not by its time.
-    pub(crate) fn add_to_checksum(&self, hasher: &mut Hasher) {
+    pub(crate) fn checksum(&self) -> u32 {
+        let mut hasher = Hasher::new();
+
         for (path, entry) in self.entries() {
-            path.hash(hasher);
+            path.hash(&mut hasher);
 
             match entry {
                 // The copy reports a file that it cannot read.
-                Entry::File(origin) => add_file(origin, hasher).unwrap_or_default(),
-                other => format!("{other:?}").hash(hasher),
+                Entry::File(origin) => add_file(origin, &mut hasher).unwrap_or_default(),
+                other => format!("{other:?}").hash(&mut hasher),
             }
         }
+        hasher.finalize()
     }
 }
 
 fn add_file(path: &Path, hasher: &mut Hasher) -> std::io::Result<()> {
-    let file = File::open(path)?;
-    file.metadata()?.mode().hash(hasher);
-    checksum::add_contents(hasher, file)
+    let file = path.metadata()?;
+    let contents = checksum::of_original(path, &file)?;
+
+    file.mode().hash(hasher);
+    contents.add_to(hasher);
+    Ok(())
 }

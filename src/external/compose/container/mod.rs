@@ -103,7 +103,7 @@ impl Container {
         if container.command.is_empty() {
             return Err(lack_of_command(service, &image).into());
         }
-        let origin = origin::of(service, &own_image, layers.files(), project);
+        let origin = origin::of(service, &own_image, &layers, project);
         container.mount(service, layers, project)?;
         container.complete_files(service, &image, project);
         container.files.origin = origin;

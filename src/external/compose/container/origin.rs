@@ -12,15 +12,16 @@ use tracing::debug;
 use super::{Container, Unfit};
 use crate::external::compose::Project;
 use crate::external::compose::dockerfile::{self, Image};
+use crate::external::compose::layers::ImageFiles;
 use crate::external::compose::plan::Digest;
 use crate::external::compose::service::{DeclaredService, Volume};
-use crate::external::programs::{Files, Origin, Restart, Source};
+use crate::external::programs::{Origin, Restart, Source};
 
-/// `files` are those of the image, even where a mount will hide them.
+/// `files` count even where a mount will hide them.
 pub(super) fn of(
     service: &DeclaredService,
     image: &Image,
-    files: &Files,
+    files: &ImageFiles,
     project: &Project,
 ) -> Origin {
     if !project.only_runs {
@@ -65,21 +66,24 @@ impl Container {
         let image = dockerfile::image(build)?;
         let mut container = Container::without_files(service, &image, None, project)?;
         let layers = container.gather_layers(service, &image, project)?;
-        Ok(hash_image(service, &image, layers.files()))
+        Ok(hash_image(service, &image, &layers))
     }
 }
 
-fn hash_image(service: &DeclaredService, image: &Image, files: &Files) -> Digest {
+fn hash_image(service: &DeclaredService, image: &Image, files: &ImageFiles) -> Digest {
     let Some(build) = &service.build else {
         return 0;
     };
 
-    let mut hasher = Hasher::new();
-    match &build.image {
+    let checksum = match &build.image {
         // The name of a layer is a hash of all that has made it.
-        Some(built) => built.root.file_name().hash(&mut hasher),
-        None => files.add_to_checksum(&mut hasher),
-    }
+        Some(built) => {
+            let mut hasher = Hasher::new();
+            built.root.file_name().hash(&mut hasher);
+            hasher.finalize()
+        }
+        None => files.checksum(),
+    };
 
     let volumes = Vec::from_iter(image.volumes.iter().map(|path| path.to_string_lossy()));
     let workdir = image.workdir.to_string_lossy();
@@ -92,7 +96,7 @@ fn hash_image(service: &DeclaredService, image: &Image, files: &Files) -> Digest
         workdir,
         volumes
     ]);
-    Origin::with_files(digest(&settings), hasher.finalize())
+    Origin::with_files(digest(&settings), checksum)
 }
 
 /// Lists what the Compose file says about a container. The shell counts only where the file names its variables.

@@ -4,6 +4,9 @@
 //! build inside the image, so what looks like a result comes in despite `.dockerignore`. That is a guess, from the name
 //! of the file and from the commands that mention it.
 
+use std::cell::RefCell;
+use std::collections::BTreeSet;
+use std::ffi::{OsStr, OsString};
 use std::fs::{self, Metadata};
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
@@ -23,7 +26,7 @@ const BUILT_ENDINGS: [&str; 8] = ["class", "dll", "jar", "js", "mjs", "py", "pyc
 const CARGO_DIRECTORIES: [&str; 4] = [".fingerprint", "build", "deps", "incremental"];
 
 /// What is known of a service and of its context. The default knows nothing, and keeps out only needless directories.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(super) struct Chooser {
     /// The text that may name a result of the build: commands, variables and build lines.
     pub(super) mentions: String,
@@ -34,6 +37,8 @@ pub(super) struct Chooser {
     pub(super) context: PathBuf,
     original_context: PathBuf,
     ignore: Ignore,
+    /// The names of the files whose fate has depended on `mentions`.
+    looked_up: RefCell<BTreeSet<OsString>>,
 }
 
 impl Chooser {
@@ -102,10 +107,35 @@ impl Chooser {
     }
 
     pub(super) fn is_mentioned(&self, path: &Path) -> bool {
+        let Some(name) = path.file_name() else {
+            return false;
+        };
+
+        self.looked_up.borrow_mut().insert(name.to_owned());
+        self.has_word(name)
+    }
+
+    fn has_word(&self, name: &OsStr) -> bool {
         let mut words = self
             .mentions
             .split(|c: char| !c.is_alphanumeric() && !"_-.".contains(c));
-        words.any(|word| path.file_name().is_some_and(|name| name == word))
+        words.any(|word| name == word)
+    }
+
+    pub(super) fn mentions_chmod(&self) -> bool {
+        self.mentions.contains("chmod ")
+    }
+
+    /// Whether this chooser would repeat each choice that `earlier` has made for the same build.
+    pub(super) fn agrees_with(&self, earlier: &Chooser) -> bool {
+        let names = earlier.looked_up.borrow();
+
+        self.context == earlier.context
+            && self.runs_cargo == earlier.runs_cargo
+            && self.mentions_chmod() == earlier.mentions_chmod()
+            && names
+                .iter()
+                .all(|name| self.has_word(name) == earlier.has_word(name))
     }
 }
 

@@ -2,8 +2,12 @@
 //!
 //! The user runs the build lines in the context, and nothing tells what they made there. So an image with such lines
 //! also gets what looks like the result of a build, even if `.dockerignore` or `COPY` leaves that out.
+//!
+//! Services with one build share its list and its checksum, unless their commands name different files of the context.
 
+use std::cell::OnceCell;
 use std::path::{Path, PathBuf};
+use std::rc::Rc;
 
 use anyhow::Result;
 
@@ -18,11 +22,13 @@ use crate::external::compose::{Project, paths, patterns};
 use crate::external::programs::{Files, OutputPath};
 use crate::os::text_file;
 
+#[derive(Clone)]
 pub(in crate::external::compose) struct ImageFiles {
     pub(super) chooser: Chooser,
     /// All layers of an image count towards the same limits.
     pub(super) listing: Listing,
     missing: Vec<PathBuf>,
+    checksum: Rc<OnceCell<u32>>,
 }
 
 impl ImageFiles {
@@ -32,11 +38,16 @@ impl ImageFiles {
             chooser: Chooser::of_service(mentions, runs_cargo),
             listing: Listing::default(),
             missing: Vec::new(),
+            checksum: Rc::default(),
         }
     }
 
     pub(in crate::external::compose) fn files(&self) -> &Files {
         &self.listing.files
+    }
+
+    pub(in crate::external::compose) fn checksum(&self) -> u32 {
+        *self.checksum.get_or_init(|| self.files().checksum())
     }
 
     /// Returns the places in the image whose source does not exist.
@@ -61,6 +72,26 @@ impl ImageFiles {
         }
         self.mention_package_json();
 
+        let mut listed = project
+            .listed_images
+            .get(&build.services)
+            .into_iter()
+            .flatten();
+        if let Some(earlier) = listed.find(|earlier| self.chooser.agrees_with(&earlier.chooser)) {
+            *self = ImageFiles {
+                chooser: std::mem::take(&mut self.chooser),
+                ..earlier.clone()
+            };
+            return Ok(());
+        }
+
+        self.add_copies(build, image, project)?;
+        let listed = project.listed_images.entry(build.services.clone());
+        listed.or_default().push(self.clone());
+        Ok(())
+    }
+
+    fn add_copies(&mut self, build: &Build, image: &Image, project: &mut Project) -> Result<()> {
         let made = image.directories.iter().cloned().map(OutputPath::Directory);
         self.listing.files.outputs.extend(made);
 
@@ -185,6 +216,7 @@ impl ImageFiles {
         build: &Build,
         workdir: &Path,
     ) -> Result<()> {
+        self.checksum = Rc::default();
         self.walk().add(workdir, &build.context, 0, true)
     }
 

@@ -88,6 +88,6 @@ impl ImageFiles {
         };
         let may_be_result = below_source.any(is_result);
 
-        self.chooser.has_runs && (may_be_result || self.chooser.mentions.contains("chmod "))
+        self.chooser.has_runs && (may_be_result || self.chooser.mentions_chmod())
     }
 }

@@ -19,14 +19,14 @@ use crate::external::programs::{Entry, Files};
 pub(super) const MAX_BYTES: u64 = 512 << 20;
 pub(super) const MAX_ENTRIES: usize = 50_000;
 
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(super) struct Size {
     bytes: u64,
     entries: usize,
 }
 
 /// What the walks have found so far.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(super) struct Listing {
     pub(super) files: Files,
     pub(super) unreadable: BTreeSet<PathBuf>,

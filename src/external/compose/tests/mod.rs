@@ -1,5 +1,6 @@
 mod builds;
 mod ports;
+mod shared_builds;
 
 use std::fs;
 

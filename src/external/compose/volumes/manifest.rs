@@ -1,17 +1,16 @@
 //! Records what we have copied into a container, as one checksum for each path. `updates` compares the files with that.
 
 use std::collections::BTreeMap;
-use std::fs::{self, File};
+use std::fs;
 use std::io::{self, Write};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
-use crc32fast::Hasher;
 use serde::{Deserialize, Serialize};
 
 use crate::external::programs::files::draft;
 use crate::external::programs::{Entry, Files};
-use crate::os::checksum;
+use crate::os::checksum::{self, Checksum};
 
 /// The paths are those of the container.
 #[derive(Default, Serialize, Deserialize)]
@@ -80,8 +79,11 @@ impl Copied {
         let mut mode = files.mode(path);
         let original = match entry {
             Entry::File(origin) => {
-                mode = mode.or(origin.metadata().ok().map(|file| file.mode()));
-                Content::of_file(origin).unwrap_or(Content::Absent)
+                let contents = origin.metadata().and_then(|file| {
+                    mode.get_or_insert(file.mode());
+                    checksum::of_original(origin, &file)
+                });
+                contents.map_or(Content::Absent, Content::of_checksum)
             }
             Entry::Link(other) | Entry::InnerLink(other) => {
                 Content::of_link(&files.link_target(path, other, root))
@@ -110,13 +112,14 @@ impl Content {
     }
 
     pub(super) fn of_file(path: &Path) -> io::Result<Content> {
-        let file = File::open(path)?;
-        let length = file.metadata()?.len();
+        checksum::of_file(path).map(Content::of_checksum)
+    }
 
-        let mut hasher = Hasher::new();
-        checksum::add_contents(&mut hasher, file)?;
-        let checksum = hasher.finalize();
-        Ok(Content::File { length, checksum })
+    fn of_checksum(Checksum { length, crc }: Checksum) -> Content {
+        Content::File {
+            length,
+            checksum: crc,
+        }
     }
 
     fn of_link(target: &Path) -> Content {
