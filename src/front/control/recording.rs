@@ -167,17 +167,20 @@ async fn record(shared: &ControlState, recorder: &Recorder) {
                 .await
                 .is_ok()
         {
-            // An explanation reads thousands of writes, so the events that are read at once share one.
+            // An explanation reads thousands of writes, and a view lists all faults. So the events that are read at once
+            // share them.
             let mut lost = None;
+            let mut has_view = false;
             for mut record in host.core().events.timed_after(seq, MAX_EVENTS) {
                 seq = record.seq;
                 if let Some(node) = &record.node {
                     match &record.event {
                         Event::DiskFailed { why, .. } => {
                             failed_disks.insert(node.clone(), why.clone());
+                            has_view = false;
                         }
                         Event::DiskRecovered | Event::Killed | Event::Revived | Event::Removed => {
-                            failed_disks.remove(node);
+                            has_view &= failed_disks.remove(node).is_none();
                         }
                         _ => {}
                     }
@@ -189,9 +192,11 @@ async fn record(shared: &ControlState, recorder: &Recorder) {
                 }
 
                 // A page that jumps to a fault must show it as active, and a loss as counted.
-                if record.event.is_fault() || matches!(record.event, Event::Lost(_)) {
+                let needs_view = record.event.is_fault() || matches!(record.event, Event::Lost(_));
+                if needs_view && !has_view {
                     cluster = view(host, &failed_disks, cluster);
                     set_cluster(&cluster);
+                    has_view = true;
                 }
                 if let Some(french) = french {
                     french.translate_fault(&mut record, cluster.nodes.len());

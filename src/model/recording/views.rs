@@ -3,7 +3,7 @@
 //!
 //! The recording keeps the store of each node, to look up a key that comes into use while the node is idle or dead.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashSet};
 
 use crate::base::types::{NodeId, Time};
 use crate::model::recording::fields::TimedFact;
@@ -173,8 +173,9 @@ impl Recording {
             return;
         }
 
-        self.nodes.retain(|id, _| cluster.contains(id));
-        self.stores.retain(|id, _| cluster.contains(id));
+        let members = HashSet::<&NodeId>::from_iter(cluster.nodes.iter().map(|node| &node.id));
+        self.nodes.retain(|id, _| members.contains(id));
+        self.stores.retain(|id, _| members.contains(id));
         self.cluster = cluster;
 
         let at = self
