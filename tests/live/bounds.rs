@@ -1,4 +1,4 @@
-//! A cluster stays within its file descriptors, and says so if it is too large.
+//! A cluster stays within its file descriptors and its address space, and says so if it is too large.
 
 use std::io::{BufRead, BufReader};
 use std::net::TcpListener;
@@ -140,4 +140,44 @@ fn broken_connection_does_not_mean_that_the_cluster_has_stopped() {
         printed.contains("cannot reach it at http://127.0.0.1:"),
         "{printed}"
     );
+}
+
+/// Runs `cluster` with at most `kibibytes` of address space.
+#[cfg(target_os = "linux")]
+fn run_within(kibibytes: u32, arguments: &str, home: &Home) -> Output {
+    let script = format!("ulimit -c 0 -v {kibibytes} && exec \"$0\" {arguments}");
+    let mut shell = Command::new("bash");
+    support::clean(&mut shell, home.path());
+
+    shell.current_dir(home.path());
+    shell.args(["-c", &script, support::BINARY]);
+    shell.output().expect("bash")
+}
+
+/// Each node reads its disk on a thread of its own.
+#[test]
+#[cfg(target_os = "linux")]
+#[cfg_attr(unoptimized, ignore = "needs the optimizer; scripts/test runs it")]
+fn fifty_nodes_start_in_two_gigabytes_of_address_space() {
+    let up = "up --raft --nodes 50 --time stopped -- \"$0\" status";
+
+    let output = run_within(2_000_000, up, &Home::new());
+
+    let printed = String::from_utf8_lossy(&output.stdout);
+    assert!(printed.contains("50 of 50 up"), "{output:?}");
+}
+
+#[test]
+#[cfg(target_os = "linux")]
+#[cfg_attr(unoptimized, ignore = "needs the optimizer; scripts/test runs it")]
+fn history_that_exceeds_the_address_space_is_refused() {
+    let home = Home::new();
+    let write = "{:process 1 :type :invoke :f :write :value 1}\n{:process 1 :type :ok :f :write}\n";
+    std::fs::write(home.path().join("long.edn"), write.repeat(500_000)).unwrap();
+
+    let output = run_within(500_000, "check long.edn", &home);
+
+    let printed = String::from_utf8_lossy(&output.stderr);
+    assert!(printed.contains("`ulimit -v`"), "{output:?}");
+    assert_eq!(output.status.code(), Some(2));
 }

@@ -20,7 +20,7 @@ use cluster::internals::replica::protocol::{Entry, HardState, Snapshot, WalOp};
 use super::crashes::{DiskContents, contents, meta, open};
 use super::{Folder, folder};
 
-fn entry(index: Index, size: usize) -> Entry {
+pub(super) fn entry(index: Index, size: usize) -> Entry {
     let id = EntryId {
         index,
         term: 1,
@@ -34,7 +34,7 @@ fn entry(index: Index, size: usize) -> Entry {
 
 /// A store and its log after applying some entries.
 #[derive(Default)]
-struct Applied {
+pub(super) struct Applied {
     log: Log,
     store: Store,
 }
@@ -54,7 +54,7 @@ impl Applied {
         }
     }
 
-    fn compact(&self) -> WalOp {
+    pub(super) fn compact(&self) -> WalOp {
         WalOp::Compact {
             snapshot: Box::new(self.snapshot()),
             compacted: self.log.last().expect("an entry"),
@@ -63,7 +63,7 @@ impl Applied {
 }
 
 /// Applies the entries up to `upto`, each with a value of `size` bytes.
-fn applied(upto: Index, size: usize) -> Applied {
+pub(super) fn applied(upto: Index, size: usize) -> Applied {
     let mut applied = Applied::default();
     (1..=upto).for_each(|index| applied.apply(entry(index, size)));
     applied
@@ -76,7 +76,7 @@ fn files_in(directory: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
 }
 
 /// Returns the files of a node, in its directory and beside it, by their paths in the data directory.
-fn files_of_node(folder: &Folder) -> BTreeMap<PathBuf, Vec<u8>> {
+pub(super) fn files_of_node(folder: &Folder) -> BTreeMap<PathBuf, Vec<u8>> {
     let mut files = files_in(folder.path());
     let mark = folder.data.path().join("node-1.synced");
     files.extend(fs::read(&mark).ok().map(|content| (mark, content)));

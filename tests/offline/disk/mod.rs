@@ -3,6 +3,7 @@
 mod corrupt_files;
 mod crashes;
 mod damage;
+mod preallocation;
 mod sync_before_ack;
 
 use std::path::{Path, PathBuf};

@@ -44,6 +44,18 @@ fn plain_server_keeps_keys_as_written_and_returns_after_a_kill() {
 }
 
 #[test]
+fn timeout_of_the_user_limits_a_comparison() {
+    let folder = env!("CARGO_MANIFEST_DIR");
+    let slow = format!("python3 '{folder}/tests/programs/students/nodes/slow.py'");
+    let up = Up::start(&["--nodes", "1", "--exec", &slow]);
+
+    let error = error_of(up.run(&["wait", "equal", "--timeout", "1s"]));
+    assert!(error.contains("before all keys were read"), "{error}");
+
+    up.says(&["wait", "equal", "--timeout", "1m"]);
+}
+
+#[test]
 fn only_the_raft_contract_makes_every_503_a_refusal() {
     for (contract, is_unknown) in [("chapter", true), ("raft", false)] {
         let up = Up::start(&[

@@ -311,7 +311,11 @@ impl FileDisk {
     /// Cuts off the preallocated zeros. Returns once a power failure cannot bring them back.
     fn trim(&mut self) -> Result<(), DiskError> {
         let path = self.log_path(self.number);
-        let Some(log) = self.log.as_ref().filter(|_| self.preallocated > self.synced) else {
+        let Some(log) = self
+            .log
+            .as_ref()
+            .filter(|_| self.preallocated > self.synced)
+        else {
             return Ok(());
         };
 
