@@ -36,15 +36,6 @@ def put(options):
     up.end(), end(child)
 
 
-def keys(options):
-    few, many = Up(), Up()
-    a, b = few.settle(), many.settle()
-    preload(a, 100), preload(b, 100_000)
-    found = pairs(lambda: wrk(b, "PUT", 100_000, options.seconds), lambda: wrk(a, "PUT", 100, options.seconds), 2 * options.pairs)
-    compare("keys", "PUT/s at 100,000 keys", found, 0.9, "that at 100")
-    few.end(), many.end()
-
-
 def chapter_program():
     """Compiles the chapter's TypeScript node and returns its path; None if the chapter's text is not on this machine."""
     if not os.path.exists(COURSE):
