@@ -55,7 +55,10 @@ pub(crate) async fn are_equal(client: &dyn StoreClient, nodes: &[NodeId]) -> Res
     let digests = digests.await?;
 
     let end = Instant::now();
-    let is_everywhere = |one: &Digest| digests.iter().all(|other| one.is_within(other, end));
+    let is_everywhere = |one: &Digest| {
+        let mut others = digests.iter().filter(|other| !std::ptr::eq(one, *other));
+        others.all(|other| one.is_within(other, end))
+    };
     Ok(!digests.is_empty() && digests.iter().all(is_everywhere))
 }
 

@@ -11,7 +11,10 @@ fn service_gets_the_ignored_result_that_its_own_command_names() {
     let directory = tempfile::tempdir().unwrap();
     for (name, text) in [
         ("compose.yml", yaml),
-        ("Dockerfile", "FROM x\nWORKDIR /app\nCOPY . .\nRUN make\nEXPOSE 4000\n"),
+        (
+            "Dockerfile",
+            "FROM x\nWORKDIR /app\nCOPY . .\nRUN make\nEXPOSE 4000\n",
+        ),
         (".dockerignore", "first\nsecond\n"),
         ("first", ""),
         ("second", ""),

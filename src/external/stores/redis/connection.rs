@@ -7,7 +7,7 @@
 use std::io;
 use std::time::Duration;
 
-use redis::{Cmd, Value as Reply};
+use redis::{Cmd, Parser, Value as Reply};
 use rustix::net::RecvFlags;
 use tokio::io::{AsyncBufRead, AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::TcpStream;
@@ -115,16 +115,13 @@ impl Connection {
     }
 
     async fn exchange(&mut self, commands: &[Cmd]) -> Result<Vec<Reply>, NoReply> {
-        let packed: Vec<_> = commands.iter().map(Cmd::get_packed_command).collect();
-        self.0.write_all(&packed.concat()).await?;
-
-        let mut reader = BufReader::new(&mut self.0);
-        let mut replies = Vec::with_capacity(commands.len());
-        for _ in commands {
-            replies.push(read_reply(&mut reader).await?);
+        let mut packed = Vec::new();
+        for command in commands {
+            command.write_packed_command(&mut packed);
         }
+        self.0.write_all(&packed).await?;
 
-        Ok(replies)
+        read_replies(&mut BufReader::new(&mut self.0), commands.len()).await
     }
 
     /// Each restart and each change of role closes all connections. A write on such a one would be unknown.
@@ -146,10 +143,13 @@ impl From<io::Error> for NoReply {
     }
 }
 
-/// Reads the bytes of one reply, and no more.
-async fn read_reply(reader: &mut (impl AsyncBufRead + Unpin)) -> Result<Reply, NoReply> {
+/// Reads the bytes of `count` replies, and no more.
+async fn read_replies(
+    reader: &mut (impl AsyncBufRead + Unpin),
+    count: usize,
+) -> Result<Vec<Reply>, NoReply> {
     let mut bytes = Vec::new();
-    let mut missing_values = 1_usize;
+    let mut missing_values = count;
 
     while missing_values > 0 {
         missing_values -= 1;
@@ -173,7 +173,13 @@ async fn read_reply(reader: &mut (impl AsyncBufRead + Unpin)) -> Result<Reply, N
         }
     }
 
-    redis::parse_redis_value(&bytes).or(Err(NoReply::Unreadable))
+    // Each new parser would fill a buffer of its own.
+    let mut parser = Parser::new();
+    let mut unparsed = &bytes[..];
+    let replies = (0..count).map(|_| parser.parse_value(&mut unparsed));
+    replies
+        .collect::<Result<_, _>>()
+        .or(Err(NoReply::Unreadable))
 }
 
 fn into_array<const N: usize>(replies: Vec<Reply>) -> [Reply; N] {
@@ -187,8 +193,8 @@ mod tests {
     const NESTED: &[u8] = b"*3\r\n$4\r\na\r\nb\r\n*2\r\n:7\r\n$-1\r\n$0\r\n\r\n";
 
     #[tokio::test]
-    async fn replies_are_read_one_by_one_from_single_bytes() {
-        let stream = [NESTED, b"+OK\r\n"].concat();
+    async fn replies_are_read_from_single_bytes() {
+        let stream = [NESTED, b"+OK\r\n", b":1\r\n"].concat();
         let mut reader = BufReader::with_capacity(1, &stream[..]);
 
         let nested = Reply::Array(vec![
@@ -196,14 +202,17 @@ mod tests {
             Reply::Array(vec![Reply::Int(7), Reply::Nil]),
             Reply::BulkString(Vec::new()),
         ]);
-        assert_eq!(read_reply(&mut reader).await, Ok(nested));
-        assert_eq!(read_reply(&mut reader).await, Ok(Reply::Okay));
+        assert_eq!(
+            read_replies(&mut reader, 2).await,
+            Ok(vec![nested, Reply::Okay])
+        );
+        assert_eq!(read_replies(&mut reader, 1).await, Ok(vec![Reply::Int(1)]));
     }
 
     #[tokio::test]
     async fn reply_that_ends_early_means_a_broken_connection() {
         for length in 0..NESTED.len() {
-            let reply = read_reply(&mut &NESTED[..length]).await;
+            let reply = read_replies(&mut &NESTED[..length], 1).await;
 
             assert_eq!(reply, Err(NoReply::Broken), "{length} bytes");
         }
@@ -212,7 +221,7 @@ mod tests {
     #[tokio::test]
     async fn reply_of_another_protocol_is_unreadable() {
         for mut stream in [&b"HTTP/1.1 400 Bad Request\r\n"[..], b":seven\r\n"] {
-            assert_eq!(read_reply(&mut stream).await, Err(NoReply::Unreadable));
+            assert_eq!(read_replies(&mut stream, 1).await, Err(NoReply::Unreadable));
         }
     }
 }
