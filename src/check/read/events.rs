@@ -2,13 +2,13 @@
 
 use std::collections::{HashMap, HashSet};
 
-use super::models;
 use super::value::{self, NULL};
+use super::{ReadOptions, models};
 use crate::check::history::{JsonText, ParseError};
 
 const MAX_OPERATIONS: usize = 5_000_000;
 
-/// What an operation takes besides its texts, while a search orders it. `scripts/bench scaling` shows that memory.
+/// What an operation takes besides its texts, while a search orders it.
 const OPERATION_BYTES: usize = 640;
 
 /// The fields of an event, from any form.
@@ -138,15 +138,20 @@ pub(super) struct Pairing {
     events: usize,
     /// An estimate of the memory that the check of the events so far will take.
     bytes: usize,
+    operation_bytes: usize,
     memory_limit: Option<u64>,
 }
 
 impl Pairing {
     /// Prepares for the events of `text`, which stays in memory meanwhile.
-    pub(super) fn new(text: &str, memory_limit: Option<u64>) -> Pairing {
+    pub(super) fn new(text: &str, options: &ReadOptions) -> Pairing {
+        // An initial value adds a write of each key, and each operation may have a key of its own.
+        let operations = if options.has_initial_value { 2 } else { 1 };
+
         Pairing {
             bytes: text.len(),
-            memory_limit,
+            operation_bytes: operations * OPERATION_BYTES,
+            memory_limit: options.memory_limit,
             ..Pairing::default()
         }
     }
@@ -247,7 +252,7 @@ impl Pairing {
             ));
         }
 
-        self.bytes += OPERATION_BYTES;
+        self.bytes += self.operation_bytes;
         self.pairs.push(pair);
         Ok(())
     }

@@ -97,7 +97,7 @@ pub(super) fn read_form(
     form: Form,
     options: &ReadOptions,
 ) -> Result<HistoryFile, ParseError> {
-    let mut pairing = Pairing::new(text, options.memory_limit);
+    let mut pairing = Pairing::new(text, options);
     match form {
         Form::JsonLines | Form::JsonArray => json::events(Source::new(text), &mut pairing),
         Form::Edn => edn::events(Source::new(text), &mut pairing),
