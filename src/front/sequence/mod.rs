@@ -41,7 +41,7 @@ use crate::model::recording::Recorder;
 use arrows::Names;
 pub(crate) use outline::Outline;
 use row::{Row, Subject};
-use run::Run;
+use run::{Run, Step};
 
 const MAX_ARROWS: usize = 60;
 
@@ -90,27 +90,20 @@ impl Diagram {
     /// Returns the diagram of `cluster save`, and a longer one.
     pub(crate) fn for_file_and_screen(recording: &str) -> [Diagram; 2] {
         let run = Run::read(recording);
+        let options = DiagramOptions::default();
 
-        [None, Some(MAX_ARROWS_ON_SCREEN)].map(|max_arrows| {
-            let options = DiagramOptions {
-                max_arrows,
-                ..DiagramOptions::default()
-            };
-            Diagram::of_run(&run, &options)
-        })
+        let names = Names::new(&run, &options);
+        let rows = folded_rows(&run, &names, &ordered_steps(&run, &options));
+
+        [None, Some(MAX_ARROWS_ON_SCREEN)].map(|most| Diagram::limited(&run, &rows, most))
     }
 
     fn of_run(run: &Run, options: &DiagramOptions) -> Diagram {
-        let mut steps = selection::select(run, options);
-        order::raise_acknowledgements(run, &mut steps);
+        let steps = ordered_steps(run, options);
         let names = Names::new(run, options);
 
         let Some(last) = options.last else {
-            let rows = folds::fold(&rows::of_steps(run, &names, &steps));
-            return match options.max_arrows {
-                Some(most) => Diagram::of_rows(run, &limit::apply(&rows, most, run.lang), 0),
-                None => Diagram::fitted(run, &rows),
-            };
+            return Diagram::limited(run, &folded_rows(run, &names, &steps), options.max_arrows);
         };
 
         let (earlier, shown) = steps.split_at(selection::start_of_last(&steps, last));
@@ -119,6 +112,13 @@ impl Diagram {
         let violations = earlier.iter().filter(|step| step.is_violation());
         let shown = Vec::from_iter(violations.chain(shown).copied());
         Diagram::of_rows(run, &rows::of_steps(run, &names, &shown), omitted)
+    }
+
+    fn limited(run: &Run, rows: &[Row], max_arrows: Option<usize>) -> Diagram {
+        match max_arrows {
+            Some(most) => Diagram::of_rows(run, &limit::apply(rows, most, run.lang), 0),
+            None => Diagram::fitted(run, rows),
+        }
     }
 
     fn of_rows(run: &Run, rows: &[Row], omitted: usize) -> Diagram {
@@ -154,6 +154,16 @@ impl Diagram {
     pub(crate) fn characters(&self) -> usize {
         self.text.encode_utf16().count()
     }
+}
+
+fn ordered_steps<'a>(run: &'a Run, options: &DiagramOptions) -> Vec<Step<'a>> {
+    let mut steps = selection::select(run, options);
+    order::raise_acknowledgements(run, &mut steps);
+    steps
+}
+
+fn folded_rows<'a>(run: &'a Run, names: &'a Names, steps: &[Step<'a>]) -> Vec<Row<'a>> {
+    folds::fold(&rows::of_steps(run, names, steps))
 }
 
 /// Returns the diagram of a cluster in this process.

@@ -95,8 +95,12 @@ impl Field {
 
     /// Returns `None` for a list or an object.
     fn of_json(name: String, json: &RawValue) -> Option<Field> {
+        // It may hold a whole log, which would take long to parse.
+        if json.get().starts_with(['[', '{']) {
+            return None;
+        }
+
         let value = match serde_json::from_str(json.get()).ok()? {
-            Value::Array(_) | Value::Object(_) => return None,
             // Without its quotes, the text "2" would hide a common mistake.
             Value::String(text) if is_word(&text) => text,
             _ => json.get().to_owned(),
