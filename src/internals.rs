@@ -91,6 +91,10 @@ pub mod external {
 
 #[cfg(not(feature = "simulator-only"))]
 pub mod front {
+    pub mod page {
+        pub use crate::front::page::saved;
+    }
+
     pub mod views {
         pub mod intervals {
             pub use crate::front::views::intervals::explanation;

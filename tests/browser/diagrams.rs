@@ -141,7 +141,7 @@ fn steps_of_a_terminal_stay_in_the_list_and_the_diagram_of_a_saved_page() {
     assert_eq!(copy_mermaid(&live), mermaid);
     live.close();
 
-    let page = saved(&up, |text| text);
+    let page = saved(&up);
     page.await_text("put x = pear ✓");
     assert_eq!(measure(&page, "the list", LIST), list);
     assert_eq!(copy_mermaid(&page), mermaid);

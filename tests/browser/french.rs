@@ -27,7 +27,7 @@ fn labels_numbers_and_the_cause_of_a_loss_are_french() {
     live.await_text("1 écriture confirmée perdue");
     live.close();
 
-    let page = saved(&up, |text| text);
+    let page = saved(&up);
     page.script("show(null)");
     page.await_one("heading", "node-2 est leader du terme 2");
     page.await_one("button", "node-3, terme 2, SUIVEUR");

@@ -65,7 +65,7 @@ fn button_starts_and_stops_the_load_and_needs_the_token() {
     visitor.close();
     page.close();
 
-    let page = saved(&up, |text| text);
+    let page = saved(&up);
     page.await_one("heading", "Saved recording");
     assert_eq!(page.script("return byId('load') === null"), true);
     page.close();

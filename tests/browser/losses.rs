@@ -139,7 +139,7 @@ fn saved_page_of_two_leaders_opens_with_the_lost_key() {
     up.play("put cart milk --to node-1; put cart eggs --to node-3; put other 1 --to node-1");
     up.play("heal --wait");
 
-    let page = saved(&up, |text| text);
+    let page = saved(&up);
     page.await_one("status", "✗ 1 acknowledged write lost");
 
     let picture = page.script("return document.getElementById('ring').textContent");

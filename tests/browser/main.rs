@@ -22,6 +22,7 @@ mod picture;
 mod projector;
 mod rare_replays;
 mod replay;
+mod rest;
 mod student;
 mod time;
 mod tours;
@@ -59,14 +60,13 @@ fn still(options: &[&str]) -> (Up, Page) {
     (up, page)
 }
 
-/// Saves the recording of a cluster, stops the cluster, and opens the file after `edit` has changed it.
-fn saved(up: &Up, edit: impl FnOnce(String) -> String) -> Page {
+/// Saves the recording of a cluster, stops the cluster, and opens the file.
+fn saved(up: &Up) -> Page {
     let file = up.home.path().join("run.html");
     let path = file.to_str().expect("text");
     up.says(&["save", path]);
     up.says(&["down"]);
-    let text = std::fs::read_to_string(&file).expect("a page");
-    std::fs::write(&file, edit(text)).expect("a page");
+
     let page = Page::open(&format!("file://{path}"));
     page.reduce_motion();
     page

@@ -7,7 +7,7 @@ use cluster::internals::model::wire::control::NodeState;
 use serde_json::{Value, json};
 
 use crate::going_forward::REBOOT;
-use crate::support::{Home, Up, cluster_in};
+use crate::support::{Home, Up, cluster_in, saved_page};
 use crate::webdriver::Page;
 
 /// How many moments are compared in each of the nine modes.
@@ -89,7 +89,7 @@ fn compare_runs(election: &str, first_seed: u64) {
         cluster_in(home.path(), &[&run[..], &mode].concat())
             .output()
             .expect("the binary");
-        let records = records(&std::fs::read_to_string(file).expect("a page"));
+        let records = records(&saved_page::recording(file));
         let last = records.last().expect("a record").t / 1000;
         let moments = std::iter::repeat_with(|| 1000 * rng.between(1, last * 99 / 100));
         let moments: Vec<u64> = moments.take(MOMENTS).collect();
@@ -113,9 +113,7 @@ fn compare_runs(election: &str, first_seed: u64) {
 }
 
 /// Returns the records with a time. The others are about the whole run.
-fn records(page: &str) -> Vec<Record> {
-    let (_, lines) = page.split_once("id=recording>\n").expect("a recording");
-    let (lines, _) = lines.split_once("</script>").expect("its end");
+fn records(lines: &str) -> Vec<Record> {
     let timed = lines.lines().filter(|line| line.starts_with(r#"{"t":"#));
     timed
         .map(|line| serde_json::from_str(line).expect(line))

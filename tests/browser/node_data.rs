@@ -84,7 +84,7 @@ fn data_that_differs_from_the_latest_leader_is_marked() {
 fn table_is_bounded_and_needs_recorded_data() {
     let (up, live) = still(&["--nodes", "27"]);
     live.close();
-    let page = saved(&up, |text| text);
+    let page = saved(&up);
     page.click("button", "Keys and logs");
     let nodes: Vec<String> = (1..=27).map(|n| format!("node-{n}")).collect();
 

@@ -3,8 +3,11 @@
 //! `rare_cases.ndjson` comes from `cluster save`, without the records that these tests do not need. On four Raft nodes,
 //! a user wrote and read a key of 100 letters, removed node-1, wrote the key `a=b`, and killed and wiped node-2.
 
+use serde_json::Value;
+
+use crate::diagrams::CATCH;
 use crate::replay::{Step, in_order, steps};
-use crate::support::{Home, cluster_in};
+use crate::support::Home;
 use crate::webdriver::Page;
 
 const RECORDING: &str = include_str!("rare_cases.ndjson");
@@ -15,24 +18,31 @@ const AFTER_THE_SECOND_ELECTION: u64 = 1_300_000;
 const AFTER_THE_LAST_WRITE: u64 = 1_500_000;
 const AFTER_THE_THIRD_ELECTION: u64 = 2_200_000;
 
-/// Opens a saved page that has [`RECORDING`] in place of its own.
 fn open_recording() -> Page {
     let home = Home::new();
     let file = home.path().join("run.html");
-    let file = file.to_str().expect("text");
-    let run = ["sim", "--seed", "1", "--time", "1s", "--html", file];
-    cluster_in(home.path(), &run).output().expect("the binary");
+    std::fs::write(&file, cluster::internals::front::page::saved(RECORDING)).expect("a page");
 
-    let text = std::fs::read_to_string(file).expect("a page");
-    let (before, rest) = text.split_once("id=recording>\n").expect("a recording");
-    let (_, after) = rest.split_once("</script>").expect("its end");
-    let edited = format!("{before}id=recording>\n{RECORDING}</script>{after}");
-    std::fs::write(file, edited).expect("a page");
-
-    let page = Page::open(&format!("file://{file}"));
+    let page = Page::open(&format!("file://{}", file.display()));
     page.reduce_motion();
     page.await_one("heading", "Saved recording");
     page
+}
+
+#[test]
+fn stored_recording_opens_whole_and_can_be_downloaded() {
+    let page = open_recording();
+    page.script(CATCH);
+    page.click("button", "Download the recording");
+    let downloaded = page.until("the file", "return window.downloaded", &[]);
+
+    let records =
+        |text: &str| Vec::from_iter(text.lines().map(|line| line.parse::<Value>().unwrap()));
+    assert_eq!(
+        records(downloaded.as_str().expect("text")),
+        records(RECORDING)
+    );
+    page.close();
 }
 
 fn steps_at(page: &Page, moment: u64, button: &str) -> Vec<Step> {

@@ -33,7 +33,7 @@ fn lost_write_is_counted_and_explained() {
     page.await_text("LOST 1 acknowledged write: demo-owner; the log of node-2 replaced it");
     page.close();
 
-    let page = saved(&up, |text| text);
+    let page = saved(&up);
     page.click("button", "Why?");
     page.await_text("demo-owner = \"Ann\" is lost");
     page.await_text("node-2 had demo-owner = \"Eve\"");

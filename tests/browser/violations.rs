@@ -44,7 +44,7 @@ fn live_page_follows_a_violation_back_and_forward_and_a_saved_page_keeps_it() {
     await_in_header(&live, 2);
     live.close();
 
-    let page = saved(&up, |text| text);
+    let page = saved(&up);
     await_in_header(&page, 2);
 
     let (_, texts) = download_svg(&page);
@@ -59,7 +59,7 @@ fn french_page_has_the_warning_and_the_violation_in_french() {
     let up = before_stale_leader("fr");
     up.play("time step --until 2=leader");
 
-    let page = saved(&up, |text| text);
+    let page = saved(&up);
     page.await_text("sans election-restriction, un votant ignore le journal du candidat");
     page.await_text("✗ node-2 viole la propriété Leader Completeness");
     page.close();

@@ -11,7 +11,7 @@ use tempfile::TempDir;
 
 use crate::support::{
     BINARY, GENTLE, PATIENT, TIMEOUT, Up, await_that, clean, cluster_in, connect, quoted,
-    shown_on_failure, signal, unread,
+    saved_page, shown_on_failure, signal, unread,
 };
 
 fn chaos(home: &TempDir, arguments: &[&str]) -> crate::support::Command {
@@ -500,14 +500,13 @@ fn recorded(home: &TempDir, arguments: &[&str]) -> Vec<serde_json::Value> {
     let file = home.path().join("drawn.html");
     let all = [arguments, &["--html", file.to_str().expect("text")]].concat();
     let _ = chaos(home, &all).output().expect("the binary");
-    let page = std::fs::read_to_string(file).expect("a page");
+    let page = saved_page::read(&file);
     for part in ["<script src", "@import", "url(\"", "connect-src"] {
         assert!(!page.contains(part), "the page has {part}");
     }
-    let (_, lines) = page.split_once("id=recording>\n").expect(&page);
-    let (lines, _) = lines.split_once("</script>").expect("its end");
-    let lines = lines.lines();
-    lines
+
+    saved_page::recording(&file)
+        .lines()
         .map(|line| serde_json::from_str(line).expect("JSON"))
         .collect()
 }

@@ -1,6 +1,6 @@
 //! The HTTP API of the control server.
 
-use crate::support::{self, PATIENT, Up, await_that, raw};
+use crate::support::{self, PATIENT, Up, await_that, raw, saved_page};
 
 fn control(up: &Up) -> (String, String) {
     let state = up.state();
@@ -372,9 +372,7 @@ fn saved_page_has_each_operation_and_message() {
     let file = up.home.path().join("run.html");
     await_that("the lost message is saved", || {
         up.says(&["save", file.to_str().expect("a name")]);
-        let page = std::fs::read_to_string(&file).expect("a page");
-        let (_, saved) = page.split_once("id=recording>\n").expect("a recording");
-        let (saved, _) = saved.split_once("</script>").expect("its end");
+        let saved = saved_page::recording(&file);
         let records = saved
             .lines()
             .map(|line| serde_json::from_str(line).expect("JSON"));
@@ -407,9 +405,9 @@ fn saved_page_has_the_recording_and_no_secret() {
     let name = file.to_str().expect("a name");
     await_that("the write is saved", || {
         up.says(&["save", name]);
-        let page = std::fs::read_to_string(&file).expect("a page");
+        let page = saved_page::read(&file);
         assert!(!page.contains(&control(&up).1));
-        page.contains(r"\u003c/script>\u003c!--")
+        page.contains("</script><!--")
     });
 }
 

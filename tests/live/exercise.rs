@@ -10,7 +10,8 @@ use serde_json::{Value, json};
 use tempfile::TempDir;
 
 use crate::support::{
-    BINARY, Home, Up, ask, ask_with, await_that, clean, cluster_in, shown_on_failure, signal,
+    BINARY, Home, Up, ask, ask_with, await_that, clean, cluster_in, saved_page, shown_on_failure,
+    signal,
 };
 
 /// An exercise takes much less time than this.
@@ -407,10 +408,7 @@ fn save_lesson(lesson: &str) -> (Value, String) {
     let [file, path] = [&file, &page].map(|path| path.to_str().expect("a path"));
     let printed = run_exercise(&[file, "--html", path], "", 0);
 
-    let html = std::fs::read_to_string(&page).expect("a page");
-    let json = &html[html.rfind("{\"title\":").expect("a lesson")..];
-    let saved = serde_json::Deserializer::from_str(json).into_iter().next();
-    (saved.expect("a lesson").expect("JSON"), printed)
+    (saved_page::lesson(&page), printed)
 }
 
 fn cards(saved: &Value) -> &[Value] {

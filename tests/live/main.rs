@@ -56,6 +56,7 @@ mod owner;
 mod platform;
 mod recorded_messages;
 mod replay;
+mod saved_pages;
 mod scenarios;
 mod scripts;
 mod separate_nodes;

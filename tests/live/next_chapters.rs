@@ -5,11 +5,11 @@ use std::time::Duration;
 use serde_json::Value as Json;
 use tempfile::TempDir;
 
-use crate::support::cluster_in;
+use crate::support::{cluster_in, saved_page};
 
 /// A lesson takes much less time than this.
 const TIMEOUT: Duration = Duration::from_secs(240);
-const MAX_SAVED_BYTES: usize = 2_000_000;
+const MAX_SAVED_BYTES: u64 = 2_000_000;
 
 /// Runs `cluster exercise`, which must succeed, and returns what it prints with single spaces.
 fn exercise(arguments: &[&str]) -> String {
@@ -28,14 +28,10 @@ fn right_choices(name: &str) -> Vec<String> {
     let file = folder.path().join("lesson.html");
     exercise(&[name, "--html", file.to_str().expect("a path")]);
 
-    let page = std::fs::read_to_string(file).expect("the page");
-    assert!(page.len() <= MAX_SAVED_BYTES, "{} bytes", page.len());
+    let size = std::fs::metadata(&file).expect("the page").len();
+    assert!(size <= MAX_SAVED_BYTES, "{size} bytes");
 
-    let (_, element) = page.split_once("id=saved-lesson").expect("the lesson");
-    let (_, content) = element.split_once('>').expect("the end of its tag");
-    let (json, _) = content.split_once("</script>").expect("its end");
-    let lesson: Json = serde_json::from_str(json).expect("JSON");
-
+    let lesson = saved_page::lesson(&file);
     let cards = lesson["cards"].as_array().expect("cards").iter();
     let questions = cards.filter(|card| !card["question"].is_null());
     questions.map(right_choice).collect()

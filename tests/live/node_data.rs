@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use crate::support::{Home, Up, ask, await_that, cluster_in};
+use crate::support::{Home, Up, ask, await_that, cluster_in, saved_page};
 
 /// Returns the data of `node` in the records of `text`, each time that a record has it.
 fn data_in(text: &str, node: &str) -> Vec<Value> {
@@ -24,7 +24,7 @@ fn await_data(up: &Up, node: &str, expected: &Value) {
 
     await_that(format!("{node} has {expected}"), || {
         up.says(&["save", file.to_str().expect("a name")]);
-        let page = std::fs::read_to_string(&file).expect("a page");
+        let page = saved_page::recording(&file);
         data_in(&page, node).last() == Some(expected)
     });
 }
@@ -92,7 +92,9 @@ fn simulated_runs_have_the_data_of_their_nodes() {
     for command in ["sim --seed 1 --for 2s", "chaos --sim --seed 1 --for 2s"] {
         let arguments: Vec<&str> = command.split(' ').chain(["--html", name]).collect();
         let output = cluster_in(home.path(), &arguments).output().unwrap();
-        let page = std::fs::read_to_string(&file).unwrap_or_else(|_| panic!("{output:?}"));
+        assert!(file.exists(), "{output:?}");
+
+        let page = saved_page::recording(&file);
         std::fs::remove_file(&file).unwrap();
 
         let data = data_in(&page, "node-1");

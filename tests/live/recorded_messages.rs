@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use crate::support::{Home, Up, ask, await_that, cluster_in, get};
+use crate::support::{Home, Up, ask, await_that, cluster_in, get, saved_page};
 
 const ONE_LEADER: &str = "nodes = 3\nelection-timeout = \"5s\"";
 const TWO_LEADERS: &str = "nodes = 4\nleaders = 2\nelection-timeout = \"5s\"";
@@ -190,10 +190,7 @@ fn play(cluster: &str, steps: &str) -> PlayedLesson {
         .assert()
         .success();
 
-    let page = std::fs::read_to_string(page).expect("a page");
-    let (_, rest) = page.split_once("id=saved-lesson>").expect("a lesson");
-    let (json, _) = rest.split_once("</script>").expect("its end");
-    let saved: Value = json.parse().expect("JSON");
+    let saved = saved_page::lesson(page);
     let recording = saved["recordings"][0].as_str().expect("a recording");
     PlayedLesson {
         cards: saved["cards"].as_array().expect("cards").clone(),
@@ -349,11 +346,12 @@ fn saved_files_mask_a_secret_of_the_shell_and_a_script_keeps_it() {
     run("time step --until leader");
     run(&format!("put {TOKEN} x{TOKEN}"));
     run("time step --until equal");
-    let files = ["run.html", "run.mmd", "run.sh"].map(saved);
+    run("save run.html");
+    let [diagram, script] = ["run.mmd", "run.sh"].map(saved);
     let stored = run(&format!("get {TOKEN}"));
     run("down");
 
-    let [page, diagram, script] = files;
+    let page = saved_page::read(home.path().join("run.html"));
     assert!(page.contains("x***") && !page.contains("Zq81"));
     assert!(diagram.contains("PUT") && !diagram.contains("Zq81"));
     assert!(page.contains(r#""role":"follower""#));

@@ -7,6 +7,8 @@
 mod docker_differences;
 #[path = "../support/docker_model/mod.rs"]
 mod docker_model;
+#[path = "../support/saved_page.rs"]
+mod saved_page;
 
 mod architecture;
 mod check;

@@ -5,8 +5,10 @@ import { readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { describe, it } from "node:test";
 
+import { recordsOf } from "../../src/front/page/recording/columns.js";
 import { cardSteps } from "../../src/front/page/story/stories.js";
 import { Cluster, recordingOf } from "./cluster.mjs";
+import { unpacked } from "./saved_page.mjs";
 import { inOrder, shownValues, wholeText } from "./steps.mjs";
 
 /** Plays a lesson, and returns each card that has an experiment, with its steps. */
@@ -17,9 +19,10 @@ async function cardsOf(test, name) {
   const file = join(cluster.home, "lesson.html");
   await cluster.run("exercise", name, "--html", file);
 
-  const [json] = readFileSync(file, "utf8").match(/\{"title":.*?(?=<\/script)/s);
-  const lesson = JSON.parse(json);
-  const recordings = lesson.recordings.map((text) => recordingOf(text.split("\n")));
+  const lesson = JSON.parse(unpacked(readFileSync(file, "utf8"), "saved-lesson"));
+  const recordings = lesson.recordings.map((tables) =>
+    recordingOf(recordsOf(tables).map((one) => JSON.stringify(one))),
+  );
 
   const cards = lesson.cards.filter((card) => card.recorded);
   return cards.map((card) => ({ ...card, steps: cardSteps(recordings[card.part], card) }));

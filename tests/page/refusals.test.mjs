@@ -5,8 +5,10 @@ import { readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { before, test } from "node:test";
 
+import { recordsOf } from "../../src/front/page/recording/columns.js";
 import { electionStory } from "../../src/front/page/story/stories.js";
 import { Cluster, recordingOf } from "./cluster.mjs";
+import { unpacked } from "./saved_page.mjs";
 import { wholeText } from "./steps.mjs";
 
 let page = "";
@@ -20,14 +22,8 @@ before(async () => {
   rmSync(cluster.home, { recursive: true });
 });
 
-function embedded(id) {
-  const [, text] = page.match(new RegExp(`id=${id}>\n(.*?)</script>`, "s"));
-  return text.trim();
-}
-
 function recordsOfRun() {
-  const lines = embedded("recording").split("\n");
-  return lines.map((line) => JSON.parse(line));
+  return recordsOf(unpacked(page, "recording"));
 }
 
 function factsOf(records) {
@@ -61,5 +57,5 @@ test("a story tells the recorded reason", () => {
 });
 
 test("the sequence diagram of a simulated run has no notes for refusals", () => {
-  assert.doesNotMatch(JSON.parse(embedded("diagrams")).mermaid, /refuses its/);
+  assert.doesNotMatch(JSON.parse(unpacked(page, "diagrams")).mermaid, /refuses its/);
 });

@@ -4,6 +4,7 @@
 
 pub mod advice;
 pub mod command;
+pub mod saved_page;
 pub mod stored_ports;
 
 use std::fmt::Display;

@@ -10,14 +10,14 @@ use crate::front::lessons::card::Card;
 use crate::front::lessons::catalog::Lesson;
 use crate::front::lessons::excerpt::{self, Excerpt};
 use crate::front::lessons::play::{Audience, Interruption, LessonError, News, Stage, play};
-use crate::front::page;
+use crate::front::page::{self, columns};
 use crate::hosts::cluster::host::NodeHost;
 
 #[derive(Serialize)]
 struct SavedLesson {
     title: String,
     cards: Vec<Card>,
-    /// One for each part.
+    /// The tables of each part.
     recordings: Vec<String>,
 }
 
@@ -41,10 +41,11 @@ pub(crate) async fn record(
         stage.warn(warning);
     }
 
+    let recordings = excerpt::texts(&collector.excerpts.into_inner());
     let saved = SavedLesson {
         title: lesson.title.clone(),
         cards,
-        recordings: excerpt::texts(&collector.excerpts.into_inner()),
+        recordings: Vec::from_iter(recordings.iter().map(|text| columns::of_records(text))),
     };
     let json = serde_json::to_string(&saved).expect("cards and texts are JSON");
     Ok(page::saved_lesson(&json, lang))

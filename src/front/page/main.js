@@ -1,7 +1,9 @@
 // @ts-check
-// Joins the parts of the page, and lets them draw in turns.
+// Joins the parts of the page, and lets them draw in turns. A part draws only if it is out of date (`base/frame_loop.js`).
 
-import { byId, onClick, set, setText } from "./base/dom.js";
+import { byId, download, onClick, set, setText } from "./base/dom.js";
+import { frameLoop } from "./base/frame_loop.js";
+import { unpack } from "./base/packed.js";
 import { labelled, say } from "./base/words.js";
 import { CardPlayback } from "./lessons/card_playback.js";
 import { LessonPanel } from "./lessons/lesson.js";
@@ -26,6 +28,7 @@ import { TimeBar } from "./panels/time_bar.js";
 import { TimeControls } from "./panels/time_controls.js";
 import { Viewpoint } from "./panels/viewpoint.js";
 import { Ring } from "./picture/ring.js";
+import { recordsOf } from "./recording/columns.js";
 import { lostWrites } from "./recording/lost.js";
 import { Recording } from "./recording/recording.js";
 import { store } from "./recording/store.js";
@@ -35,7 +38,7 @@ import { presentOf } from "./story/present.js";
 /** @import { State } from "./recording/recording.js" */
 /** @import { Scene } from "./story/story.js" */
 
-/** The text of the recording or the lesson in a saved page; null in the live page. */
+/** The element with the recording or the lesson in a saved page; null in the live page. */
 const saved = byId("recording") ?? byId("saved-lesson");
 for (const part of document.querySelectorAll(saved ? ".live" : ".saved")) part.remove();
 
@@ -72,8 +75,10 @@ let summary = null;
 let savedLesson = null;
 /** What the replay shows in this frame. @type {Scene | null} */
 let scene = null;
-/** What the user had chosen in the last frame; empty before the first one. */
+/** What the user had chosen in the last frame. */
 let drawnChoice = "";
+let hasPicture = false;
+let timelineTimer = 0;
 
 /** @returns {number} */
 function present() {
@@ -160,7 +165,9 @@ function drawDiagram(t) {
   const isOffered = lesson.isShown ? card !== null : messages.length + operations.length > 0;
   const isUnasked = !lesson.isShown && (saved || moment !== null || store.hasHttpLinks);
 
-  if (!isOffered) diagram.draw(null, selected);
+  // The diagram of a long run is slow to lay out. It stands below the window, so the first picture does not wait for it.
+  if (!hasPicture) frameLoop.invalidate();
+  else if (!isOffered) diagram.draw(null, selected);
   else if (diagramTools.isOpen && lesson.isShown) diagram.draw(t, selected, card);
   else if (!diagramTools.isOpen && !isUnasked) diagram.draw(null, selected);
   else if (!saved && moment === null) diagram.follow(t, selected);
@@ -205,6 +212,15 @@ function drawTimeline() {
   const now = present();
   if (timeline.isFitted && viewpoint.moment === null && (!saved || savedLesson)) timeline.fit(now);
   timeline.draw(now, viewpoint.moment);
+
+  // Its axis is in real time, which also passes while the time of the cluster is stopped.
+  clearTimeout(timelineTimer);
+  if (connection?.isOpen && viewpoint.moment === null) timelineTimer = setTimeout(outdateTimeline, timelineTurn.pause);
+}
+
+function outdateTimeline() {
+  timelineTurn.version = OUT_OF_DATE;
+  frameLoop.request();
 }
 
 /** @param {State} state @param {number} t */
@@ -218,15 +234,19 @@ function drawTables(state, t) {
   tablesTurn.pause = (hasNewData || hasNewLogs) && !scene ? 400 : 100;
 }
 
-/** The parts of the page, each with the milliseconds between two of its drawings while the cluster runs on. */
-const ringTurn = { pause: 40, due: 0, draw: drawRing };
-const tablesTurn = { pause: 100, due: 0, draw: drawTables };
-const turns = [
-  ringTurn,
-  { pause: 60, due: 0, draw: drawTexts },
-  { pause: 100, due: 0, draw: drawTimeline },
-  tablesTurn,
-];
+/** No version of the frame loop equals this one. */
+const OUT_OF_DATE = -1;
+
+/** The parts of the page, each with the least milliseconds between two of its drawings, and the version that it shows. */
+const ringTurn = { pause: 40, due: 0, version: OUT_OF_DATE, draw: drawRing };
+const textsTurn = { pause: 60, due: 0, version: OUT_OF_DATE, draw: drawTexts };
+const timelineTurn = { pause: 100, due: 0, version: OUT_OF_DATE, draw: drawTimeline };
+const tablesTurn = { pause: 100, due: 0, version: OUT_OF_DATE, draw: drawTables };
+const turns = [ringTurn, textsTurn, timelineTurn, tablesTurn];
+
+function outdatedTurns() {
+  return turns.filter((turn) => turn.version !== frameLoop.version);
+}
 
 /** All parts answer the user at once. Otherwise they take turns, which keeps frames short. @param {number} time */
 function dueTurns(time) {
@@ -239,16 +259,28 @@ function dueTurns(time) {
 
   // Messages in flight need every frame.
   const moving = ring.isMoving ? [ringTurn] : [];
-  const next = turns.slice(moving.length).reduce((one, other) => (other.due < one.due ? other : one));
-  return next.due <= time ? [...moving, next] : moving;
+  const due = outdatedTurns().filter((turn) => turn.due <= time && !moving.includes(turn));
+  const longestDue = due.sort((one, other) => one.due - other.due).slice(0, 1);
+
+  return [...moving, ...longestDue];
+}
+
+/** The page lags behind its cluster, so it goes on a little after the time has stopped. */
+function isClockRunning() {
+  if (!connection?.isOpen) return false;
+
+  const now = connection.now();
+  return now < recording.last || recording.time.runsAt(now);
 }
 
 /** @param {number} time */
 function frame(time) {
-  requestAnimationFrame(frame);
   if (!recording.header || recording.segments.length === 0) return;
-  if (drawnChoice === "") followAddress();
+  if (!hasPicture) followAddress();
   viewpoint.followRun();
+
+  // The clock may stop during this frame. Its last moment then needs another one.
+  const hasClockRun = isClockRunning();
 
   playback.advance(connection?.received ?? Infinity);
   scene = replay.isOpen ? replay.advance(time) : null;
@@ -264,12 +296,17 @@ function frame(time) {
   const slowdown = Math.max(1, entries.size / 25);
   recording.order();
   for (const turn of dueTurns(time)) {
+    turn.version = frameLoop.version;
     turn.draw(scene?.state ?? recording.at(t), t);
     turn.due = time + turn.pause * slowdown;
   }
+  hasPicture = true;
 
   const span = timeline.isFitted ? null : timeline.span;
   if (!scene) writeAddress({ at: viewpoint.moment, span, nodes: viewpoint.selected, card: savedLesson?.position });
+
+  if (hasClockRun || ring.isMoving) frameLoop.invalidate();
+  else if (replay.needsFrames || outdatedTurns().length > 0) frameLoop.request();
 }
 
 /** Shows what the address asks for. */
@@ -282,6 +319,17 @@ function followAddress(hash = location.hash) {
   if (span) timeline.zoom(span / timeline.span);
   if (at !== null) viewpoint.goTo(at);
   viewpoint.selected = nodes;
+}
+
+/** Begins to draw, and to follow the address. */
+function start() {
+  frameLoop.start(frame);
+
+  // A frame may have written the old moment into the address since the change.
+  addEventListener("hashchange", (event) => {
+    if (!saved) takeToken(new URL(event.newURL).hash);
+    followAddress(new URL(event.newURL).hash);
+  });
 }
 
 /**
@@ -309,30 +357,53 @@ function momentWorthSeeing() {
   return loss ?? verdict?.at ?? changed ?? change?.t ?? end ?? null;
 }
 
-function openSaved() {
-  for (const line of saved.textContent.split("\n")) {
-    if (line) recording.add(line);
-  }
-  saved.remove();
+/** Gives the user the lines that the page was made from. */
+async function downloadRecording() {
+  const lines = recordsOf(await unpack(saved)).map((record) => `${JSON.stringify(record)}\n`);
+
+  download("recording.jsonl", "application/x-ndjson", lines.join(""));
+}
+
+async function openSavedRecording() {
+  outlines.saved = JSON.parse(await unpack(byId("diagrams")));
+  for (const record of recordsOf(await unpack(saved))) recording.addRecord(record);
 
   // A cluster without a recording has operations, but no views.
   for (const { ended } of recording.run.operations) recording.header.now = Math.max(recording.header.now, ended ?? 0);
 
-  summary = new Summary(byId("report"), recording);
+  summary = new Summary(byId("report"), recording, downloadRecording);
   timeline.fit(present(), Infinity);
   show(momentWorthSeeing());
   followAddress();
 }
 
-function openSavedLesson() {
-  savedLesson = new SavedLesson(JSON.parse(saved.textContent), recording);
-  saved.remove();
+async function openSavedLesson() {
+  savedLesson = new SavedLesson(JSON.parse(await unpack(saved)), recording);
 
   lesson.follow(savedLesson);
 }
 
+/** The page takes no input and draws nothing before it has all of its data. */
+async function openSaved() {
+  document.body.inert = true;
+  setText(byId("leaders"), say("Opening the recording …"));
+
+  try {
+    await (saved.id === "saved-lesson" ? openSavedLesson() : openSavedRecording());
+  } catch (error) {
+    setText(byId("leaders"), say("This page cannot be opened: the file is damaged, or the browser is too old."));
+    throw error;
+  } finally {
+    document.body.inert = false;
+  }
+
+  start();
+}
+
 /** @param {Connection} connection @param {Controls} controls */
 async function openLive(connection, controls) {
+  start();
+
   onClick("unselect", () => selectNodes([], false));
   onClick("live", () => {
     show(null);
@@ -371,13 +442,5 @@ addEventListener("keydown", (event) => {
   if (event.key === "Escape" && !event.defaultPrevented) viewpoint.selected = [];
 });
 
-// A frame may have written the old moment into the address since the change.
-addEventListener("hashchange", (event) => {
-  if (!saved) takeToken(new URL(event.newURL).hash);
-  followAddress(new URL(event.newURL).hash);
-});
-
 if (connection && controls) openLive(connection, controls);
-else if (saved.id === "saved-lesson") openSavedLesson();
 else openSaved();
-requestAnimationFrame(frame);

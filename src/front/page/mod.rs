@@ -1,5 +1,5 @@
 //! The web page that shows a recording. It is one file that loads nothing. Its script is the same for a running cluster
-//! and for a saved recording or lesson, which is inside the page.
+//! and for a saved recording or lesson, which is inside the page: as tables (`columns.rs`), compressed with gzip.
 //!
 //! The script has these folders. Each imports only from the folders before it, and `main.js` joins them.
 //!
@@ -12,10 +12,15 @@
 //!
 //! A new module begins with `// @ts-check`, which gives it strict types and the formatter.
 
+pub(crate) mod columns;
+
 use std::collections::BTreeSet;
+use std::io::Write;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use flate2::Compression;
+use flate2::write::GzEncoder;
 use http::StatusCode;
 use serde_json::json;
 
@@ -39,6 +44,9 @@ const STYLE: &str = concat!(
 /// `scripts/page/join.rs` makes it from the modules.
 const SCRIPT: &str = include_str!(concat!(env!("OUT_DIR"), "/page.js"));
 
+/// The default level takes three times as long, and saves only 4%.
+const COMPRESSION: Compression = Compression::new(4);
+
 /// Returns the page of a running cluster.
 pub(crate) fn live(lang: Lang) -> String {
     html(lang, &outcomes(), "")
@@ -57,22 +65,22 @@ fn outcomes() -> String {
 
 /// Returns the page with a recording inside it, in the language of the recorded cluster. It works from disk, and may
 /// request nothing.
-pub(crate) fn saved(recording: &str) -> String {
+pub fn saved(recording: &str) -> String {
     let header = Header::of(recording);
     let lang = header.map_or(Lang::En, |header| Lang::named(&header.cluster.lang));
 
     let [file, screen] = Diagram::for_file_and_screen(recording);
     let diagrams =
         json!({ "mermaid": file.text, "outline": file.outline, "screen": screen.outline });
-    let diagrams = embedded("diagrams", "application/json", &diagrams.to_string());
-    let recording = embedded("recording", "application/x-ndjson", recording);
+    let diagrams = packed("diagrams", &diagrams.to_string());
+    let recording = packed("recording", &columns::of_records(recording));
 
     html(lang, &offline_policy(), &(diagrams + &recording))
 }
 
 /// Returns the page with a lesson inside it, which has a recording for each of its parts.
 pub(crate) fn saved_lesson(lesson: &str, lang: Lang) -> String {
-    let lesson = embedded("saved-lesson", "application/json", lesson);
+    let lesson = packed("saved-lesson", lesson);
     html(lang, &offline_policy(), &lesson)
 }
 
@@ -83,17 +91,28 @@ fn offline_policy() -> String {
     )
 }
 
-/// Returns an element that holds `json` as data for the script.
-fn embedded(id: &str, media_type: &str, json: &str) -> String {
-    // HTML would take `</script>` and `<!--` in a key or value as markup. In JSON, `<` occurs only in strings.
-    let json = json.replace('<', "\\u003c");
-    format!("<script type={media_type} id={id}>\n{json}</script>\n")
+/// Returns an element that holds `text` for `base/packed.js`. Base64 has no character that HTML takes as markup.
+fn packed(id: &str, text: &str) -> String {
+    let mut encoder = GzEncoder::new(Vec::new(), COMPRESSION);
+    let gzip = encoder
+        .write_all(text.as_bytes())
+        .and_then(|()| encoder.finish());
+    let data = STANDARD.encode(gzip.expect("a Vec takes all bytes"));
+
+    format!("<script type=application/gzip id={id}>\n{data}\n</script>\n")
+}
+
+fn french_words() -> String {
+    // HTML would take `</script>` and `<!--` as markup. In JSON, `<` occurs only in strings.
+    let json = json!(*FRENCH).to_string().replace('<', "\\u003c");
+
+    format!("<script type=application/json id=words>\n{json}</script>\n")
 }
 
 fn html(lang: Lang, meta: &str, data: &str) -> String {
     let words = match lang {
         Lang::En => String::new(),
-        Lang::Fr => embedded("words", "application/json", &json!(*FRENCH).to_string()),
+        Lang::Fr => french_words(),
     };
     let lang = name_of(lang);
 
@@ -143,6 +162,8 @@ fn hash(text: &str) -> String {
 
 #[cfg(test)]
 mod tests {
+    use flate2::read::GzDecoder;
+
     use super::*;
 
     #[test]
@@ -185,13 +206,11 @@ mod tests {
         assert_eq!(page.matches("</script").count(), 3);
         assert_eq!(page.matches("<!--").count(), 0);
         assert!(!page.contains("connect-src") && !page.contains("unsafe"));
-        let (_, inside) = page.split_once("id=recording>\n").expect("a recording");
-        let (inside, _) = inside.split_once("</script>").expect("its end");
-        for (line, text) in inside.lines().zip(texts) {
-            let record: serde_json::Value = serde_json::from_str(line).expect("JSON");
-            assert_eq!(record[text], text);
-        }
-        assert_eq!(inside.lines().count(), texts.len());
+
+        let (_, rest) = page.split_once("id=recording>\n").expect("a recording");
+        let gzip = STANDARD.decode(rest.lines().next().expect("its data"));
+        let inside = std::io::read_to_string(GzDecoder::new(&gzip.expect("base64")[..]));
+        assert_eq!(inside.expect("gzip"), columns::of_records(&lines.concat()));
     }
 
     #[test]

@@ -1,7 +1,7 @@
 use serde_json::{Value, json};
 
 use crate::stop_and_start::CALM;
-use crate::support::{Up, await_that, get};
+use crate::support::{Up, await_that, get, saved_page};
 
 pub fn records(up: &Up) -> Vec<Value> {
     let control = up.state()["control"].as_str().expect("a URL").to_owned();
@@ -153,7 +153,7 @@ fn page_of_a_simulated_run_has_the_fields_too() {
     );
     sim.arg(&file).assert().success();
 
-    let page = std::fs::read_to_string(file).expect("a page");
+    let page = saved_page::recording(file);
     for field in [
         r#""call":"put","key":"#,
         r#""type":"append","term":"#,

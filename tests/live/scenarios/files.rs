@@ -6,7 +6,7 @@ use serde_json::Value as Json;
 use tempfile::TempDir;
 
 use super::{folder, run, shipped, text, written};
-use crate::support::unread;
+use crate::support::{saved_page, unread};
 
 fn report(home: &TempDir, arguments: &[&str]) -> (Json, bool) {
     let all = [&["--json"], arguments].concat();
@@ -268,7 +268,7 @@ fn page_of_a_run_is_complete_and_loads_nothing() {
     run(&home, &[file, "--sim", "--html", page])
         .assert()
         .success();
-    let html = std::fs::read_to_string(page).expect("a page");
+    let html = saved_page::read(page);
     assert!(html.contains("split brain") && html.contains("they do not hear each other"));
     assert!(html.contains("Content-Security-Policy") && html.contains("default-src 'none'"));
     // The name of SVG elements looks like an address, but browsers do not load it.

@@ -8,6 +8,8 @@ use assert_cmd::Command;
 use predicates::prelude::*;
 use tempfile::TempDir;
 
+use crate::saved_page;
+
 fn sim(arguments: &[&str]) -> assert_cmd::assert::Assert {
     let mut command = Command::cargo_bin("cluster").expect("the binary");
     command.arg("sim").args(arguments).assert()
@@ -507,7 +509,7 @@ fn single_run_without_a_violation_is_explained_and_drawn() {
         text.contains("the node that a majority votes for leads") && text.contains(" leads term ")
     );
     assert!(text.contains("Nothing is violated.\nPASSED: "), "{text}");
-    let page = std::fs::read_to_string(file).expect("the page");
+    let page = saved_page::read(file);
     assert!(
         page.starts_with("<!doctype html>") && page.contains("PASSED: every promise held in 1 run")
     );
@@ -526,7 +528,7 @@ fn first_failure_is_drawn_and_an_unwritable_page_is_an_error() {
         .code(1)
         .stdout(predicate::str::contains("the first of those that fail"))
         .stderr(predicate::str::contains("drawn in "));
-    let page = std::fs::read_to_string(file).expect("the page");
+    let page = saved_page::read(file);
     assert!(page.contains("Violated: no acknowledged write may be lost."));
     sim(&[
         &LOSES[..],

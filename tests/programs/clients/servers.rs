@@ -3,7 +3,7 @@
 use std::process::Output;
 
 use super::{PYTHON, file, files_below, json, run};
-use crate::support::{self, Home, assert_has, cluster_in};
+use crate::support::{self, Home, assert_has, cluster_in, saved_page};
 
 const PASSWORD: &str = "hunter/2-secret";
 
@@ -78,7 +78,7 @@ impl Server {
         assert_eq!(status.code(), Some(exit), "{text}");
         let files = files_below(self.home.path())
             .into_iter()
-            .filter_map(|path| std::fs::read_to_string(path).ok());
+            .filter_map(|path| saved_page::read_any_file(&path));
         for written in files.chain([text.clone()]) {
             assert!(!written.contains("2-secret"), "{written}");
         }

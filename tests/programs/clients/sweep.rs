@@ -3,7 +3,7 @@
 use serde_json::Value;
 
 use super::{PYTHON, file, files_below, json, run};
-use crate::support::{Home, assert_has};
+use crate::support::{Home, assert_has, saved_page};
 
 /// Sweeps `client.py`, with `variables` in its environment.
 fn sweep(home: &Home, flags: &[&str], variables: &[&str], exit: i32) -> String {
@@ -103,7 +103,7 @@ fn equal_failures_share_a_sentence_a_page_and_a_line_that_repeats_them() {
     );
     assert_eq!(failure["output"][0], "n is 2 after 1 increments");
     assert_has(
-        &std::fs::read_to_string(failure["page"].as_str().unwrap()).unwrap(),
+        &saved_page::read(failure["page"].as_str().unwrap()),
         "its answer was lost",
     );
     assert_has(

@@ -4,7 +4,7 @@ use std::io::{BufRead, BufReader, Write};
 use std::net::TcpListener;
 
 use super::{PYTHON, files_below, run};
-use crate::support::{Home, assert_has};
+use crate::support::{Home, assert_has, saved_page};
 
 /// Returns a project whose `.env` has these `lines`, with the port of a server in place of `{port}`.
 fn project(lines: &str) -> Home {
@@ -76,10 +76,13 @@ fn secrets_are_masked_everywhere_and_ordinary_words_nowhere() {
         trigger,
         0,
     );
+    let page = saved_page::read(home.path().join("up.html"));
+    assert_has(&page, "/api/v1/***/send");
+
     let files = files_below(home.path())
         .into_iter()
         .filter(|it| !it.ends_with(".env"));
-    let files = files.filter_map(|path| std::fs::read_to_string(path).ok());
+    let files = files.filter_map(|path| saved_page::read_any_file(&path));
     for written in files.chain([text, json, triggers]) {
         assert!(
             !written.contains("HIDDEN-") && !written.contains(":test@"),

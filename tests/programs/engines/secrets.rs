@@ -1,6 +1,6 @@
 //! A recording has no secret of the shell or of the nodes.
 
-use crate::support::{Home, assert_has, await_that, cluster_in};
+use crate::support::{Home, assert_has, await_that, cluster_in, saved_page};
 
 /// Sends its secrets to its peers: in a path, in a query, in JSON, and across the end of the recorded part of a body.
 const NODE: &str = r#"
@@ -80,7 +80,7 @@ fn assert_page_is_masked(flags: &[&str], shell: &[(&str, &str)]) {
     let mut page = String::new();
     await_that("the last message", || {
         run(&["save", "run.html"]);
-        page = std::fs::read_to_string(project.path().join("run.html")).unwrap();
+        page = saved_page::read(project.path().join("run.html"));
         page.contains("POST /long")
     });
     run(&["down"]);

@@ -2,7 +2,7 @@
 
 use serde_json::Value as Json;
 
-use crate::support::{Home, Up, cluster_in};
+use crate::support::{Home, Up, cluster_in, saved_page};
 
 const ETCD: &str = include_str!("../../../src/external/stores/etcd/recipe.toml");
 const REDIS: &str = include_str!("../../../src/external/stores/redis/recipe.toml");
@@ -34,7 +34,7 @@ fn chaos(engine: &str, flags: &str, exit: i32) -> (Json, String) {
     .assert()
     .code(exit);
     let report = serde_json::from_slice(&output.get_output().stdout).unwrap();
-    (report, std::fs::read_to_string(page).unwrap())
+    (report, saved_page::read(page))
 }
 
 #[test]

@@ -4,7 +4,7 @@ use std::process::Command;
 
 use serde_json::{Value, json};
 
-use crate::support::{Home, Up, await_that};
+use crate::support::{Home, Up, await_that, saved_page};
 
 fn columns(status: &str) -> String {
     let header = status.lines().find(|line| line.contains(" address "));
@@ -63,7 +63,7 @@ fn etcd_shows_terms_and_loses_nothing_in_a_failover() {
 
     let file = up.home.path().join("run.html");
     up.says(&["save", file.to_str().unwrap()]);
-    let page = std::fs::read_to_string(file).unwrap();
+    let page = saved_page::read(file);
     assert!(page.contains(r#""store":{"engine":"etcd""#));
     assert!(page.contains(r#"put name=\"Alice\" ✓"#) && !page.contains(r#""commit":"#));
 }

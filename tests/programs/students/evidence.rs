@@ -4,7 +4,7 @@ use std::fs;
 
 use serde_json::Value;
 
-use crate::support::{Home, TIMEOUT, assert_has_all, cluster_in};
+use crate::support::{Home, TIMEOUT, assert_has_all, cluster_in, saved_page};
 
 const STORE: &str = concat!(
     env!("CARGO_MANIFEST_DIR"),
@@ -131,7 +131,7 @@ fn lost_write_quotes_what_was_taken_for_its_acknowledgement() {
     let check = first_check(&store.play(promise, WRITE_IN_CUT, "--json --junit=out.xml", 1));
 
     let assumed = check["assumed"].to_string();
-    let page = store.read(check["page"].as_str().unwrap());
+    let page = saved_page::read(store.home.path().join(check["page"].as_str().unwrap()));
     for text in [assumed, store.read("out.xml"), page] {
         assert_has_all(
             &text,

@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-use crate::support::{Up, ask, await_that, curl};
+use crate::support::{Up, ask, await_that, curl, saved_page};
 
 fn start() -> Up {
     let program = shlex::try_quote(env!("CARGO_BIN_EXE_cluster")).unwrap();
@@ -61,12 +61,14 @@ fn nodes_converge_after_lost_and_repeated_messages_of_one_path() {
     let directory = tempfile::tempdir().unwrap();
     let file = directory.path().join("run.html");
     up.says(&["save", file.to_str().unwrap()]);
-    let page = std::fs::read_to_string(file).unwrap();
+    let page = saved_page::recording(&file);
     assert!(
         page.lines()
             .any(|line| line.contains("POST /internal/append") && line.contains("b>bold"))
     );
-    assert!(!page.contains("<b>bold"));
+
+    let markup = std::fs::read_to_string(file).unwrap();
+    assert!(!markup.contains("<b>bold"));
 }
 
 #[test]

@@ -1,5 +1,6 @@
 // Elements and text.
 
+import { frameLoop } from "./frame_loop.js";
 import { say } from "./words.js";
 
 const SVG = "http://www.w3.org/2000/svg";
@@ -90,7 +91,11 @@ export class Size {
   height = 0;
 
   constructor(element) {
-    const measure = () => ([this.width, this.height] = [element.clientWidth, element.clientHeight]);
+    const measure = () => {
+      [this.width, this.height] = [element.clientWidth, element.clientHeight];
+      frameLoop.invalidate();
+    };
+
     measure();
     new ResizeObserver(measure).observe(element);
   }

@@ -2,6 +2,7 @@
 // shown them. All texts come from a teacher's file, so they enter the page only as text.
 
 import { byId, commandText, html, setText, withWholeNames } from "../base/dom.js";
+import { frameLoop } from "../base/frame_loop.js";
 import { labelled, say } from "../base/words.js";
 import { report } from "../panels/controls.js";
 
@@ -71,6 +72,8 @@ export class LessonPanel {
 
     this.isWaiting = false;
     this.playback.release();
+    frameLoop.invalidate();
+
     setText(this.failure, failure);
     this.failure.scrollIntoView({ block: "nearest" });
     if (!this.isShown) report(failure, true);
@@ -94,6 +97,7 @@ export class LessonPanel {
     const key = JSON.stringify([state, this.phase]);
     if (key === this.drawn) return;
     this.drawn = key;
+    frameLoop.invalidate();
 
     const isShown = state.title !== null || state.isClassroom || state.failure !== null;
     this.element.hidden = !isShown;

@@ -4,6 +4,7 @@ import { say } from "../base/words.js";
 import { authorization, earlierRun, mayChange, post, Refusal, TOKEN } from "../panels/access.js";
 import { readAddress } from "../panels/address.js";
 import { report } from "../panels/controls.js";
+import { recordsOf } from "../recording/columns.js";
 import { earlierAnswer } from "./card_playback.js";
 
 /** @import { Recording } from "../recording/recording.js" */
@@ -160,9 +161,7 @@ export class SavedLesson {
     if (part === this.loadedPart) return;
     this.loadedPart = part;
 
-    for (const line of this.lesson.recordings[part].split("\n")) {
-      if (line) this.recording.add(line);
-    }
+    for (const record of recordsOf(this.lesson.recordings[part])) this.recording.addRecord(record);
   }
 
   endOfCard() {

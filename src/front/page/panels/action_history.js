@@ -4,6 +4,7 @@
 
 import { byId, commandText, download, html, onClick, set, setText } from "../base/dom.js";
 import { plural } from "../base/format.js";
+import { frameLoop } from "../base/frame_loop.js";
 import { say } from "../base/words.js";
 import { get } from "./access.js";
 import { ownCommand, report, reportFailure } from "./controls.js";
@@ -107,6 +108,8 @@ export class ActionHistory {
 
       this.known = null;
       this.refusal = { reason, up };
+    } finally {
+      frameLoop.invalidate();
     }
   }
 

@@ -1,5 +1,7 @@
 // The address holds the view, so that a link shows it again.
 
+import { frameLoop } from "../base/frame_loop.js";
+
 /** Browsers refuse more than about ten changes a second. */
 const ADDRESS_PAUSE = 400;
 
@@ -13,14 +15,17 @@ export function readAddress(hash) {
 }
 
 export function writeAddress({ at, span, nodes, card = 0 }) {
-  // A reload right after a click must find the new card.
-  if (performance.now() < addressDue && card === readAddress(location.hash).card) return;
-  addressDue = performance.now() + ADDRESS_PAUSE;
   const parts = new URLSearchParams();
   if (card > 0) parts.set("card", String(card + 1));
   if (at !== null) parts.set("at", String(Math.round(at)));
   if (span !== null) parts.set("span", String(Math.round(span)));
   for (const node of nodes) parts.append("node", node);
   const hash = parts.size > 0 ? `#${parts}` : "";
-  if (hash !== location.hash) history.replaceState(history.state, "", hash || location.pathname + location.search);
+  if (hash === location.hash) return;
+
+  // A later frame writes it. But a reload right after a click must find the new card.
+  if (performance.now() < addressDue && card === readAddress(location.hash).card) return frameLoop.request();
+
+  addressDue = performance.now() + ADDRESS_PAUSE;
+  history.replaceState(history.state, "", hash || location.pathname + location.search);
 }

@@ -5,6 +5,7 @@
 // recording. A request that waited on its connection would end with a reload of the page.
 
 import { byId, onClick, set, setText } from "../base/dom.js";
+import { frameLoop } from "../base/frame_loop.js";
 import { conditionText, labelled, quantity, say, sayReason } from "../base/words.js";
 import { roleWord } from "../picture/node_box.js";
 import { store } from "../recording/store.js";
@@ -313,6 +314,7 @@ export class ClientForm {
       );
       if (response.status === ACCEPTED) {
         this.accepted.set(own, request);
+        frameLoop.invalidate();
         return;
       }
 

@@ -1,6 +1,7 @@
 // @ts-check
 // Receives the recording of a running cluster while the page is visible, and connects again when the cluster is back.
 
+import { frameLoop } from "../base/frame_loop.js";
 import { store } from "../recording/store.js";
 import { readRecording, Refusal } from "./access.js";
 
@@ -51,6 +52,7 @@ export class Connection {
 
       // After `time back`, the next cluster is there at once.
       const isSoonBack = this.isOpen || isAwaited();
+      if (this.isOpen) frameLoop.invalidate();
       this.isOpen = false;
       this.offset = -Infinity;
       await new Promise((resolve) => setTimeout(resolve, isSoonBack ? RETRY / 10 : RETRY));
@@ -90,5 +92,6 @@ export class Connection {
     // An idle engine adds no records, so its last one may be old.
     const now = Math.max(last, segments.length > 0 && store.isBuiltIn ? 0 : header.now);
     this.offset = Math.max(this.offset - 50, now - performance.now() * 1000);
+    frameLoop.invalidate();
   }
 }

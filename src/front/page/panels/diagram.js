@@ -5,6 +5,7 @@
 
 import { byId, html, set, setText, svg } from "../base/dom.js";
 import { duration, NUMBERS, shortened } from "../base/format.js";
+import { frameLoop } from "../base/frame_loop.js";
 import { firstWhere } from "../base/lists.js";
 import { conditionText, say } from "../base/words.js";
 import { distinctEnd } from "../picture/labels.js";
@@ -166,7 +167,11 @@ export class Diagram {
   follow(t, selected) {
     const isPointedAt = this.area.querySelector("[data-says]:hover, :focus-visible") || (this.chosen && this.area.matches(":focus"));
     const isRead = this.recording.time.runsAt(t) && isPointedAt;
-    if (!this.parent.hidden && (performance.now() < this.followDue || isRead)) return;
+    if (!this.parent.hidden && isRead) return;
+
+    // What changes during the pause must be drawn after it.
+    if (!this.parent.hidden && performance.now() < this.followDue) return frameLoop.invalidate();
+
     this.followDue = performance.now() + FOLLOW_PAUSE;
     this.draw(t, selected);
   }

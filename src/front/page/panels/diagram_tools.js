@@ -3,6 +3,7 @@
 // `cluster save`. A saved page and the card of a lesson have theirs already.
 
 import { byId, download, html, onClick, set, setText } from "../base/dom.js";
+import { frameLoop } from "../base/frame_loop.js";
 import { say } from "../base/words.js";
 import { svgFile } from "./diagram_export.js";
 
@@ -27,8 +28,8 @@ async function fetchDiagram(path) {
 }
 
 export class Outlines {
-  /** @type {(Drawings & {screen: Outline}) | null} */
-  saved = JSON.parse(byId("diagrams")?.textContent ?? "null");
+  /** The diagrams of a saved recording. @type {(Drawings & {screen: Outline}) | null} */
+  saved = null;
   /** @type {Outline | null} */
   shown = null;
   key = "";
@@ -61,8 +62,12 @@ export class Outlines {
     const text = fetchDiagram(`/api/outline?${query}`).then((response) => response.text());
     const received = await text.catch(() => null);
     if (received && received !== JSON.stringify(this.shown)) this.shown = JSON.parse(received);
+    frameLoop.invalidate();
 
-    setTimeout(() => (this.isAsking = false), OUTLINE_PAUSE);
+    // The next drawing asks again if there has been news meanwhile.
+    await new Promise((resolve) => setTimeout(resolve, OUTLINE_PAUSE));
+    this.isAsking = false;
+    frameLoop.invalidate();
   }
 
   /** Returns the diagram of `cluster save`. @param {number | null} moment @returns {Promise<Drawings>} */

@@ -7,6 +7,7 @@
 // The cluster is much faster than this, so the page labels it as slow motion.
 // While the time is stopped or slow, the picture has the real messages, so only the request and its answer travel.
 
+import { frameLoop } from "../base/frame_loop.js";
 import { firstWhere } from "../base/lists.js";
 import { say } from "../base/words.js";
 import { store } from "../recording/store.js";
@@ -79,6 +80,7 @@ export class OwnRequest {
   end(answer, tone, isFromNode) {
     this.exchange = { ...this.exchange, answer, tone };
     if (!isFromNode) this.stage = "answered";
+    frameLoop.invalidate();
   }
 
   /** Ends a request that has no node to travel to. @param {string} reason */

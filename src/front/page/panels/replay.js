@@ -2,6 +2,7 @@
 // really was. Playing stops at a step that decides a question.
 
 import { byId, html, set, setText, withWholeNames } from "../base/dom.js";
+import { frameLoop } from "../base/frame_loop.js";
 import { say } from "../base/words.js";
 import { isMoving } from "../picture/flights.js";
 import { VIEW_DELAY } from "../recording/times.js";
@@ -25,7 +26,7 @@ export class Replay {
   /** How long the step has been shown, in milliseconds at normal speed. */
   shown = 0;
   isPlaying = false;
-  /** The time of the last frame. */
+  /** The time up to which `shown` is counted. */
   time = 0;
   /** @type {Focus} */
   focus = { keys: [], showsLogs: false };
@@ -39,6 +40,7 @@ export class Replay {
     byId("step-on").addEventListener("click", () => this.step(1));
     byId("play").addEventListener("click", () => this.toggle());
     byId("leave-replay").addEventListener("click", leave);
+    REDUCED_MOTION.addEventListener("change", () => frameLoop.invalidate());
     // The timeline and the nodes use the same keys while no replay is open.
     addEventListener("keydown", (event) => this.press(event), { capture: true });
   }
@@ -47,10 +49,14 @@ export class Replay {
     return this.steps.length > 0;
   }
 
+  /** Whether the replay goes on without the user. */
+  get needsFrames() {
+    return this.isOpen && (this.isPlaying || this.shown < FLIGHT_TIME);
+  }
+
   /** @param {string} title @param {ReplayStep[]} steps @param {Focus} focus */
   open(title, steps, focus) {
     [this.steps, this.focus, this.hasDecided] = [steps, focus, false];
-    this.time = performance.now();
     setText(byId("replay-title"), title);
     document.body.classList.add("replaying");
 
@@ -66,7 +72,9 @@ export class Replay {
 
   /** @param {number} at */
   go(at) {
-    [this.at, this.shown] = [at, 0];
+    [this.at, this.shown, this.time] = [at, 0, performance.now()];
+    frameLoop.invalidate();
+
     byId("sentence").replaceChildren(withWholeNames(this.steps[at].text));
     byId("sentence").classList.toggle("long", this.steps[at].text.length > LONG_SENTENCE);
     setText(byId("step-count"), say("step {step} of {steps}", { step: at + 1, steps: this.steps.length }));

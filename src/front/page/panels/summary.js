@@ -8,13 +8,15 @@ import { copy } from "./controls.js";
 /** @import { Recording, State } from "../recording/recording.js" */
 
 export class Summary {
-  /** @param {Recording} recording */
-  constructor(parent, recording) {
+  /** @param {Recording} recording @param {() => unknown} download */
+  constructor(parent, recording, download) {
     this.parent = parent;
     this.recording = recording;
     this.faults = html("ul", { "aria-label": say("Active faults") });
     this.key = "";
-    parent.append(...this.heading(), this.faults);
+
+    const button = html("button", { type: "button", click: download }, say("Download the recording"));
+    parent.append(...this.heading(), this.faults, html("p", {}, button));
   }
 
   heading() {

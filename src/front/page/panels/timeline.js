@@ -2,6 +2,7 @@
 
 import { html, set, Size } from "../base/dom.js";
 import { duration, NUMBERS } from "../base/format.js";
+import { frameLoop } from "../base/frame_loop.js";
 import { firstWhere } from "../base/lists.js";
 import { conditionText, labelled, say } from "../base/words.js";
 import { textWidth } from "../picture/labels.js";
@@ -70,8 +71,13 @@ export class Timeline {
       pointermove: (event) => event.buttons === 1 && this.drag(event),
     });
     canvas.addEventListener("wheel", (event) => this.wheel(event), { passive: false });
-    matchMedia("(prefers-color-scheme: dark)").addEventListener("change", () => (this.colours = palette()));
+    matchMedia("(prefers-color-scheme: dark)").addEventListener("change", () => this.readColours());
     this.colours = palette();
+  }
+
+  readColours() {
+    this.colours = palette();
+    frameLoop.invalidate();
   }
 
   drag(event) {

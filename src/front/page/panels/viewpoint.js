@@ -2,6 +2,7 @@
 // What the user has chosen to see: the present, a past moment or a replay, and the selected nodes.
 
 import { byId } from "../base/dom.js";
+import { frameLoop } from "../base/frame_loop.js";
 import { Replay } from "./replay.js";
 import { MIN_SPAN, Timeline } from "./timeline.js";
 
@@ -37,6 +38,7 @@ export class Viewpoint {
 
     const isPresent = t >= this.present() - this.timeline.span / 500;
     this.moment = isPresent ? null : this.recording.momentAt(t);
+    frameLoop.invalidate();
   }
 
   /** A moment belongs to one run, so the next run begins in the present. */

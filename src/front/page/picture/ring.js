@@ -118,6 +118,8 @@ export class Ring {
 
   /** @param {Scene} scene @param {Focus} focus @param {string[]} selected @param {number} timeout The longest election timeout. */
   draw(scene, focus, selected, timeout) {
+    this.isMoving = scene.progress < 1;
+
     const { state } = scene;
     const ids = state.cluster.nodes.map((node) => node.id);
     if (ids.length === 0 || this.size.width === 0 || this.size.height === 0) return;
@@ -138,7 +140,6 @@ export class Ring {
     // A label gives way only to messages that stand still. Moving ones would make it jump.
     const stoppedRoom = scene.time?.pace === "stopped" ? this.timeLayer.room : null;
     this.flights.draw(scene.flights, scene.progress, this.places, stoppedRoom ?? this.room);
-    this.isMoving = scene.progress < 1;
   }
 
   /** Places the nodes anew if they, the size, the focus or the partition have changed. @param {string[]} ids @param {Fault[]} faults @param {Focus} focus */

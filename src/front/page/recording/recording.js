@@ -13,7 +13,7 @@ import { SLACK } from "./times.js";
 /** @import { Message, Operation } from "./traffic.js" */
 /** @import { Held, NoEffect } from "./values.js" */
 
-/** How much text of the recording the page keeps, in characters. */
+/** How much text of the recording a live page keeps, in characters. */
 const MAX_TEXT = 64e6;
 
 /** How many of the latest segments stay parsed. */
@@ -157,6 +157,11 @@ function sortFrom(items, sorted, time) {
   for (const one of later.concat(added).sort((a, b) => a[time] - b[time])) items.push(one);
 }
 
+/** Frees the records of a segment, if its lines can give them again. */
+function freeRecords(segment) {
+  if (segment.lines.length > 0) segment.records = null;
+}
+
 /** Everything the page knows of the past. */
 export class Recording {
   /** @type {any} */
@@ -252,7 +257,11 @@ export class Recording {
 
   /** Adds a line, as the server sends it. */
   add(line) {
-    const record = JSON.parse(line);
+    this.addRecord(JSON.parse(line), line);
+  }
+
+  /** @param {any} record @param {string} [line] Lets an old segment free its records. A saved page has no lines, and keeps them all. */
+  addRecord(record, line) {
     if (record.format) return this.begin(record);
 
     if (this.addToRun(record)) this.last = Math.max(this.last, record.t ?? 0);
@@ -264,9 +273,9 @@ export class Recording {
     const segment = this.segments.at(-1);
     if (!segment) return;
     this.last = record.t;
-    segment.lines.push(line);
     segment.records.push(record);
-    this.size += line.length;
+    if (line) segment.lines.push(line);
+    this.size += line?.length ?? 0;
 
     const changed = record.view ? [record.view.node] : Object.keys(record.state?.nodes ?? {});
     const earlier = changed.map((node) => ({ node, view: this.latest.views.get(node) }));
@@ -398,7 +407,7 @@ export class Recording {
   beginSegment(t) {
     this.segments.push({ first: t, lines: [], records: [] });
     const parsed = this.segments.at(-1 - PARSED_SEGMENTS);
-    if (parsed) parsed.records = null;
+    if (parsed) freeRecords(parsed);
     while (this.size > MAX_TEXT && this.segments.length > 1) {
       this.size -= this.segments.shift().lines.reduce((sum, line) => sum + line.length, 0);
       this.forget(this.first);
@@ -536,7 +545,7 @@ export class Recording {
     const known = this.cursor;
     if (known?.segment !== segment || known.t > t) {
       if (known && known.segment !== segment && !this.segments.slice(-PARSED_SEGMENTS).includes(known.segment)) {
-        known.segment.records = null;
+        freeRecords(known.segment);
       }
       this.cursor = { segment, next: 0, t, state: new State(this.store) };
     }
