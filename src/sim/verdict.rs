@@ -113,8 +113,10 @@ impl World {
             return;
         };
 
+        let last_deletes = self.last_deletes();
         let numbers = 0..self.clients.operations.len();
-        let losses = Vec::from_iter(numbers.filter_map(|number| self.loss(leader, number)));
+        let losses =
+            Vec::from_iter(numbers.filter_map(|number| self.loss(leader, number, &last_deletes)));
         for loss in losses {
             match loss {
                 Loss::Allowed(exemption) => self.stats.exemptions.note(exemption),
@@ -126,7 +128,7 @@ impl World {
     }
 
     /// Returns `None` unless the operation with this `number` is lost. Only an acknowledged write has an entry to lose.
-    fn loss(&self, leader: &Node, number: usize) -> Option<Loss> {
+    fn loss(&self, leader: &Node, number: usize, last_deletes: &[usize]) -> Option<Loss> {
         let write = &self.clients.operations[number];
         let entry = write.entry.as_ref()?;
         if leader.log().contains(Some(entry)) {
@@ -144,7 +146,7 @@ impl World {
         // A mode that may lose writes must report them. A lost delete leaves no value to report.
         let may_lose = self.plan.expect.may_lose(mode, self.checker.has_lost_disks);
         let is_reported = self.is_reported(write, entry);
-        let may_be_deleted = self.may_be_deleted(write);
+        let may_be_deleted = last_deletes[usize::from(write.key)] > write.invoked;
         if may_lose && is_reported {
             return Some(Loss::Allowed(Exemption::AllowedLoss));
         }
@@ -172,16 +174,21 @@ impl World {
         reports
             .into_iter()
             .flatten()
+            .rev()
             .any(|report| covers(report, write.invoked, entry.index))
     }
 
-    /// Whether the key may have been deleted after the write. Then no node has the lost value to report it.
-    fn may_be_deleted(&self, write: &ClientOperation) -> bool {
-        self.clients.operations.iter().any(|other| {
-            let deletes_key = other.call == Call::Delete && other.key == write.key;
-            let may_be_later = other.returned.is_none_or(|at| at > write.invoked);
-            deletes_key && may_be_later && !other.had_no_effect
-        })
+    /// Returns for each key the last event before which a delete may have taken effect; 0 without one.
+    fn last_deletes(&self) -> Vec<usize> {
+        let mut last_deletes = vec![0; self.clients.keys().len()];
+
+        for operation in &self.clients.operations {
+            if operation.call == Call::Delete && !operation.had_no_effect {
+                let last = &mut last_deletes[usize::from(operation.key)];
+                *last = operation.returned.unwrap_or(usize::MAX).max(*last);
+            }
+        }
+        last_deletes
     }
 }
 
