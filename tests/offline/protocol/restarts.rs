@@ -189,3 +189,38 @@ fn empty_follower_catches_up_after_more_leaders_than_a_history_keeps() {
     world.start(&n(3), false);
     assert_all_take_part(&mut world, "an empty disk");
 }
+
+#[test]
+fn large_cluster_restarts_with_few_pings_and_the_newest_log_leads() {
+    const NODES: usize = 60;
+    let timeout = ms(300);
+
+    for newest in [2, NODES / 2, NODES] {
+        let mut world = World::new(NODES, |config| config.election_timeout = timeout);
+        world.start_all();
+        world.advance(ms(500));
+
+        // Only one follower gets the last write, and the leader stays dead.
+        for k in (2..=NODES).filter(|k| *k != newest) {
+            world.kill(&n(k));
+        }
+        put(&mut world, 1, "late");
+        world.advance(ms(100));
+        world.kill(&n(1));
+
+        // All nodes time out before the first ping arrives.
+        world.holding = true;
+        for k in 2..=NODES {
+            restart(&mut world, k);
+        }
+        world.advance(timeout);
+        assert_eq!(world.wire.len(), (NODES - 1) * 16);
+
+        world.holding = false;
+        world.advance(ms(500));
+        assert!(leads(&world, newest), "node-{newest}");
+        for (id, node) in world.alive() {
+            assert!(node.store().get("late").is_some(), "{id}");
+        }
+    }
+}

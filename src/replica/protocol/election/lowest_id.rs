@@ -10,8 +10,8 @@
 //! The candidate pings the nearest lower ids first, in batches of 1, 2, 4, … and stops at the first response. So if
 //! many nodes are dead, only the live node just above them pings them all, and an election costs O(N) messages.
 //!
-//! A node that has restarted, or lost its disk, pings all nodes and lets each node with more data lead: see
-//! [`rejoin`](crate::replica::protocol::rejoin).
+//! A node that has restarted, or lost its disk, pings all nodes before it leads, and lets each node with more data lead:
+//! see [`rejoin`](crate::replica::protocol::rejoin). Its batches begin with 16 nodes.
 //!
 //! **What can go wrong, by design:** a node that cannot be reached counts as dead, so each side of a partition has a
 //! leader. When a leader dies, the lowest id leads even if others have newer writes. Those are lost, and reported.
@@ -25,6 +25,9 @@ use crate::base::types::{NodeId, Term, Time};
 use crate::replica::protocol::election::CandidateState;
 use crate::replica::protocol::message::{Body, Data, Header, MessageKind};
 use crate::replica::protocol::node::{Node, RoleState};
+
+/// If a large cluster restarts and each node pings all others at once, the responses come too late, and many nodes lead.
+const FIRST_BATCH_AFTER_RESTART: usize = 16;
 
 /// A candidate's pings.
 #[derive(Debug, Clone)]
@@ -70,7 +73,7 @@ impl Node {
         let own_id = &self.config.id;
 
         // The first batch also contains the last leader, and peers whose ids are not known yet. A node that is behind
-        // pings all peers at once, because any of them may have more data.
+        // pings the higher ids too, because any peer may have more data.
         let mut first_batch = Vec::new();
         let mut remaining = Vec::new();
         for peer in self.config.members.iter().filter(|id| *id != own_id) {
@@ -81,12 +84,21 @@ impl Node {
             }
         }
 
-        // Batches are taken from the end, so the nearest lower id comes first.
+        let mut batch = 1;
+        if is_behind && first_batch.len() > FIRST_BATCH_AFTER_RESTART {
+            remaining = std::mem::take(&mut first_batch);
+            batch = FIRST_BATCH_AFTER_RESTART;
+        }
+
+        // Batches are taken from the end, so the nearest lower id comes first, and the higher ids come last.
         remaining.sort();
+        let lower_ids = remaining.partition_point(|peer| peer < own_id);
+        remaining.rotate_left(lower_ids);
+
         let mut poll = Poll {
             remaining,
             unanswered: BTreeSet::new(),
-            batch: 1,
+            batch,
             deadline: now + self.response_timeout(),
             highest_term: self.term,
         };
