@@ -5,6 +5,8 @@ right choices in the saved files.
 """
 
 import argparse
+import base64
+import gzip
 import json
 import os
 import re
@@ -156,7 +158,7 @@ def saved_run(name: str) -> SavedRun:
 
     element = SAVED_LESSON.search(page.decode())
     assert element, "the page has no saved lesson"
-    cards = json.loads(element[1])["cards"]
+    cards = json.loads(gzip.decompress(base64.b64decode(element[1])))["cards"]
 
     answers = tuple(card["answer"]["right"] for card in cards if card["question"])
     if not answers or None in answers:
