@@ -10,7 +10,7 @@ use crate::model::wire::control::{ClusterStatus, NodeRow, NodeState};
 use crate::model::wire::subject::StoreUnderTest;
 use crate::model::wire::visible::Visible;
 use crate::trials::harness::cluster_observation::ClusterObservation;
-use crate::trials::harness::condition;
+use crate::trials::harness::condition::{self, Comparisons};
 
 const NO_MINORITY_LEADER: &str = "no node leads without a majority";
 
@@ -26,10 +26,11 @@ pub(crate) async fn wait_until_settled(
     let store = running.store().await?;
     let store = &store;
 
+    let comparisons = Comparisons::default();
     let unmet = async |status: &ClusterStatus| {
         let unmet = match store {
             StoreUnderTest::Other(_) => {
-                unmet_engine_condition(status, store, equal, global, limit).await?
+                unmet_engine_condition(status, store, equal, global, limit, &comparisons).await?
             }
             StoreUnderTest::BuiltIn => unmet_condition(status, equal).map(str::to_owned),
         };
@@ -128,6 +129,7 @@ async fn unmet_engine_condition(
     equal: bool,
     global: &GlobalArgs,
     limit: Deadline,
+    comparisons: &Comparisons,
 ) -> Result<Option<String>, CliError> {
     let is_starting = |row: &NodeRow| {
         let has_ended = row.crash.is_some() || row.cannot_start.is_some();
@@ -161,12 +163,12 @@ async fn unmet_engine_condition(
     }
 
     let unmet = condition::EQUAL_DATA.to_owned();
-    Ok(match wait::compare(status, store, global, limit).await? {
-        Ok(Some(is_equal)) => (!is_equal).then_some(unmet),
-        Ok(None) => {
+    match wait::compare(status, store, global, limit, comparisons).await? {
+        Some(Ok(is_equal)) => Ok((!is_equal).then_some(unmet)),
+        Some(Err(why)) => Ok(Some(condition::with_cause(unmet, Some(&why)))),
+        None => {
             out::note(global, &format!("note: {}", condition::NOT_COMPARED));
-            None
+            Ok(None)
         }
-        Err(why) => Some(condition::with_cause(unmet, Some(&why))),
-    })
+    }
 }

@@ -5,6 +5,7 @@
 //! store, we can only compare the nodes that answer.
 
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use crate::base::shell::{CommandLine, quote_path};
 use crate::base::text::{format_count, join};
@@ -15,6 +16,9 @@ use crate::model::wire::subject::StoreUnderTest;
 
 /// How many nodes get a line that reads their copy.
 const MAX_LINES: usize = 5;
+
+/// The user waits for a stop, and gets a warning if the comparison needs longer.
+const COMPARISON_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Why a start of the nodes can lose writes.
 pub(super) enum Doubt {
@@ -140,7 +144,12 @@ pub(super) async fn compare(
     if store.is_built_in() {
         return have_different_logs(status).then_some(Doubt::Different);
     }
-    match running.control.has_equal_data().await {
+
+    match running
+        .control
+        .has_equal_data_within(COMPARISON_TIMEOUT)
+        .await
+    {
         Ok(Some(true)) => None,
         Ok(Some(false)) => Some(Doubt::Different),
         Ok(None) | Err(_) => Some(Doubt::NotCompared),

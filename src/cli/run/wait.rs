@@ -22,8 +22,8 @@ use crate::model::wire::time::TimeState;
 use crate::model::wire::visible::Visible;
 use crate::trials::harness::cluster_observation::ClusterObservation;
 use crate::trials::harness::condition::{
-    Condition, NO_ROLES, NOT_COMPARED, NodeCondition, POLL_INTERVAL, default_timeout, is_called,
-    pause_after_poll, with_cause,
+    Comparisons, Condition, NO_ROLES, NOT_COMPARED, NodeCondition, POLL_INTERVAL, default_timeout,
+    is_called, pause_after_poll, with_cause,
 };
 
 /// Wait for a leader, for replicas to converge, or for a node state
@@ -115,9 +115,10 @@ pub(crate) async fn run(args: &Wait, global: &GlobalArgs) -> Result<(), CliError
         Some(timeout) => timeout,
         None => time.patience(default_timeout(store)).await,
     });
+    let comparisons = Comparisons::default();
     let mut status = poll_until(first, global, &args.peers, limit, async |status| {
         let is_equal = if conditions.contains(&Condition::Equal) {
-            let compared = compare(status, store, global, limit).await?.transpose();
+            let compared = compare(status, store, global, limit, &comparisons).await?;
             compared.ok_or_else(|| CliError::new(ErrorCode::Unsupported, NOT_COMPARED))?
         } else {
             Ok(false)
@@ -144,21 +145,26 @@ pub(crate) async fn compare(
     store: &StoreUnderTest,
     global: &GlobalArgs,
     limit: Deadline,
-) -> Result<Result<Option<bool>, String>, CliError> {
+    comparisons: &Comparisons,
+) -> Result<Option<Result<bool, String>>, CliError> {
     if store.subject().shows_logs() {
-        return Ok(Ok(Some(ClusterObservation::from(status).has_equal_logs())));
+        return Ok(Some(Ok(ClusterObservation::from(status).has_equal_logs())));
     }
+
     let running = target::find_running(global)?;
-    match running
+    let is_equal = match running
         .control
         .has_equal_data_within(limit.remaining())
         .await
     {
         Err(ControlError::Rejected(error)) if error.has(ErrorCode::NotObserved) => {
-            Ok(Err(error.message))
+            Some(Err(error.message))
         }
-        answer => answer.map(Ok).map_err(|error| running.to_error(error)),
-    }
+        answer => answer.map_err(|error| running.to_error(error))?.map(Ok),
+    };
+
+    let is_late = limit.remaining().is_zero();
+    Ok(is_equal.map(|is_equal| comparisons.add(is_equal, is_late)))
 }
 
 /// A timeout, and the moment at which it ends.

@@ -35,7 +35,7 @@ impl ControlClient {
         limit: Duration,
     ) -> Result<Option<bool>, ControlError> {
         let limit = limit.min(MAX_COMPARISON);
-        let path = format!("/api/equal?timeoutMs={}", limit.as_millis());
+        let path = format!("/api/equal?timeoutMs={}", limit.as_micros().div_ceil(1000));
 
         let client = self.with_timeout(limit + REQUEST_TIMEOUT);
         self.while_server_lives(client.call(Method::POST, &path))

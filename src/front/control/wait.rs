@@ -20,7 +20,7 @@ use crate::model::wire::time::TimePace;
 use crate::model::wire::visible::Visible;
 use crate::trials::harness::cluster_observation::ClusterObservation;
 use crate::trials::harness::condition::{
-    Condition, NO_ROLES, NOT_COMPARED, POLL_INTERVAL, default_timeout, with_cause,
+    Comparisons, Condition, NO_ROLES, NOT_COMPARED, POLL_INTERVAL, default_timeout, with_cause,
 };
 
 #[derive(Deserialize)]
@@ -86,6 +86,7 @@ async fn poll(shared: &Arc<ControlState>, query: &WaitQuery) -> Result<Response,
     }
     resolve_nodes(shared, &mut conditions).await?;
     let (began, limit) = (Instant::now(), limit.unwrap_or(default_timeout(&store)));
+    let comparisons = Comparisons::default();
     loop {
         let pace = time_or_running(shared).await.pace;
         let status = query_status(shared).await;
@@ -96,6 +97,8 @@ async fn poll(shared: &Arc<ControlState>, query: &WaitQuery) -> Result<Response,
                 .ok_or_else(|| HostError::Unsupported(NOT_COMPARED.to_owned()))?,
             None => Ok(ClusterObservation::from(&status).has_equal_logs()),
         };
+        let is_late = began.elapsed() >= limit;
+        let has_equal_data = comparisons.add(has_equal_data, is_late);
         let is_equal = has_equal_data == Ok(true);
         let Some(unmet) = Condition::unmet(&conditions, &status, &store, is_equal) else {
             return Ok(json(StatusCode::OK, &status));
@@ -111,7 +114,7 @@ async fn poll(shared: &Arc<ControlState>, query: &WaitQuery) -> Result<Response,
                 notice,
             ));
         }
-        if began.elapsed() >= limit {
+        if is_late {
             let unmet = with_cause(unmet, has_equal_data.as_ref().err());
             let (limit, now) = (
                 humantime::format_duration(limit),

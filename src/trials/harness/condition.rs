@@ -1,5 +1,6 @@
 //! The conditions that `cluster wait` and the control API wait for.
 
+use std::cell::Cell;
 use std::fmt;
 use std::str::FromStr;
 use std::time::Duration;
@@ -179,6 +180,29 @@ pub(crate) fn with_cause(unmet: String, unread: Option<&String>) -> String {
     }
 }
 
+/// The comparisons of the data during one wait.
+#[derive(Default)]
+pub(crate) struct Comparisons {
+    has_differed: Cell<bool>,
+}
+
+impl Comparisons {
+    /// Returns whether the data is equal, or why that is unknown. The deadline usually interrupts the last comparison,
+    /// and a difference that the one before has found then still counts.
+    pub(crate) fn add(
+        &self,
+        is_equal: Result<bool, String>,
+        is_late: bool,
+    ) -> Result<bool, String> {
+        let has_differed = self.has_differed.replace(is_equal == Ok(false));
+
+        match is_equal {
+            Err(_) if is_late && has_differed => Ok(false),
+            is_equal => is_equal,
+        }
+    }
+}
+
 pub(crate) fn default_timeout(store: &StoreUnderTest) -> Duration {
     DEFAULT_TIMEOUT.max(Duration::from_millis(
         store.timers().unwrap_or_default().settle_ms,
@@ -188,6 +212,22 @@ pub(crate) fn default_timeout(store: &StoreUnderTest) -> Duration {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn difference_outlasts_only_a_comparison_that_the_deadline_interrupts() {
+        let unread = || Err("unread".to_owned());
+
+        for (earlier, is_late, expected) in [
+            (Ok(false), true, Ok(false)),
+            (Ok(false), false, unread()),
+            (Ok(true), true, unread()),
+            (unread(), true, unread()),
+        ] {
+            let comparisons = Comparisons::default();
+            assert_eq!(comparisons.add(earlier.clone(), false), earlier);
+            assert_eq!(comparisons.add(unread(), is_late), expected);
+        }
+    }
 
     #[test]
     fn known_conditions_are_parsed_and_others_refused() {
