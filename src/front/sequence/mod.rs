@@ -143,10 +143,18 @@ impl Diagram {
             shown.extend(limit::apply(later, MAX_ARROWS, run.lang));
 
             let diagram = Diagram::of_rows(run, &shown, omitted);
-            if diagram.characters() < MAX_CHARACTERS || later.is_empty() {
+            let characters = diagram.characters();
+            if characters < MAX_CHARACTERS || later.is_empty() {
                 return diagram;
             }
-            start += later.len().div_ceil(10);
+
+            // Each attempt writes the whole text, so small steps pay only near the limit.
+            let parts = if characters > 4 * MAX_CHARACTERS {
+                2
+            } else {
+                10
+            };
+            start += later.len().div_ceil(parts);
         }
     }
 
