@@ -935,7 +935,7 @@ impl Node {
 /// Access to the leader's state. A node that does not lead has none.
 impl Node {
     #[inline]
-    fn progress_of(&self, follower: &NodeId) -> Option<&Progress> {
+    pub(super) fn progress_of(&self, follower: &NodeId) -> Option<&Progress> {
         match &self.state {
             RoleState::Leader(leader) => leader.followers.get(follower),
             _ => None,

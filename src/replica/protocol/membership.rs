@@ -546,6 +546,17 @@ impl Node {
         let next = self.members.with_voter(learner);
         let silent = missing_voters(&next, Some(learner), answers)?;
 
+        let is_recovering = |id: &NodeId| {
+            self.progress_of(id)
+                .is_some_and(|progress| progress.recovery.is_some())
+        };
+        if let Some(id) = silent.iter().find(|id| is_recovering(id)) {
+            return Some(format!(
+                "{id} has lost its disk and does not vote yet, and nothing could be written without {learner}: \
+                let {id} catch up first"
+            ));
+        }
+
         let silent = join_ids(&silent);
         Some(format!(
             "no answer from {silent}, and nothing could be written without {learner}: \
