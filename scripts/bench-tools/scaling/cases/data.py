@@ -52,7 +52,7 @@ def read_keys(trial: Trial, data: inputs.Pairs) -> None:
 def catch_up(trial: Trial, data: inputs.Pairs) -> None:
     trial.cluster("kill node-3 --wipe")
     with trial.step("revive after kill --wipe"):
-        trial.cluster("revive node-3")
+        trial.cluster("revive node-3 --wait --timeout 80s")
         trial.cluster(WAIT_EQUAL)
         expect_key(trial, data, "--from node-3")
 
