@@ -31,8 +31,11 @@ const OTHER_FORMS: [(usize, &[u8], &str, &str); 9] = [
     (0, b"\x89PNG", "a PNG picture", USE_EDN),
 ];
 
-pub(crate) fn read_bounded(from: impl Read) -> io::Result<Vec<u8>> {
+/// With the `expected` length, the buffer need not grow, which would take up to three times its memory.
+pub(crate) fn read_bounded(from: impl Read, expected: usize) -> io::Result<Vec<u8>> {
     let mut bytes = Vec::new();
+    bytes.try_reserve_exact(expected)?;
+
     let mut limited = from.take(MAX_FILE_BYTES);
     limited.read_to_end(&mut bytes)?;
     match limited.into_inner().read(&mut [0])? {
@@ -47,7 +50,7 @@ pub(crate) fn decode(bytes: &[u8]) -> Result<Cow<'_, str>, ParseError> {
     if !bytes.starts_with(b"\x1f\x8b") {
         return text(bytes);
     }
-    let plain = read_bounded(MultiGzDecoder::new(bytes))
+    let plain = read_bounded(MultiGzDecoder::new(bytes), 0)
         .map_err(|error| ParseError::new(1, format!("cannot unpack this gzip file: {error}")))?;
     text(&plain).map(|text| text.into_owned().into())
 }

@@ -11,6 +11,9 @@ const MAX_OPERATIONS: usize = 5_000_000;
 /// What an operation takes besides its texts, while a search orders it.
 const OPERATION_BYTES: usize = 640;
 
+/// The program and its allocator take so many addresses before they hold a long history.
+const PROGRAM_BYTES: usize = 96 << 20;
+
 /// The fields of an event, from any form.
 #[derive(Default)]
 pub(super) struct Event {
@@ -143,13 +146,14 @@ pub(super) struct Pairing {
 }
 
 impl Pairing {
-    /// Prepares for the events of `text`, which stays in memory meanwhile.
+    /// Prepares for the events of `text`, which stays in memory meanwhile. From a pipe, it may fill only half of its
+    /// buffer.
     pub(super) fn new(text: &str, options: &ReadOptions) -> Pairing {
         // An initial value adds a write of each key, and each operation may have a key of its own.
         let operations = if options.has_initial_value { 2 } else { 1 };
 
         Pairing {
-            bytes: text.len(),
+            bytes: PROGRAM_BYTES + 2 * text.len(),
             operation_bytes: operations * OPERATION_BYTES,
             memory_limit: options.memory_limit,
             ..Pairing::default()

@@ -18,7 +18,7 @@ const NAMES: [&str; 5] = [
 /// Reads a file, the history in the directory of a Jepsen run, or stdin for `-`.
 pub(super) fn read(name: &str) -> Result<Vec<u8>, String> {
     let bytes = match Path::new(name) {
-        _ if name == "-" => read_bounded(io::stdin()),
+        _ if name == "-" => read_bounded(io::stdin(), 0),
         path if path.is_dir() => read_file(&history_of_run(path)?),
         path => read_file(path),
     };
@@ -28,7 +28,7 @@ pub(super) fn read(name: &str) -> Result<Vec<u8>, String> {
 fn read_file(path: &Path) -> io::Result<Vec<u8>> {
     let file = File::open(path)?;
     match file.metadata()?.len() {
-        ..=MAX_FILE_BYTES => read_bounded(file),
+        bytes @ ..=MAX_FILE_BYTES => read_bounded(file, bytes as usize),
         bytes => Err(io::Error::other(format!(
             "it has {bytes} bytes, and the limit is {MAX_FILE_BYTES}; split it by key"
         ))),
