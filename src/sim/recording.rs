@@ -224,9 +224,15 @@ impl RunRecorder {
                 self.receive(at, id);
             }
 
-            TraceEventKind::Started | TraceEventKind::Resumed => {
-                self.set_state(at, node, NodeState::Up)
+            TraceEventKind::Started => {
+                let was_killed = self.states.get(&node) == Some(&NodeState::Killed);
+                self.set_state(at, node, NodeState::Up);
+
+                if was_killed {
+                    self.add_event(at, node_id(node), Event::Revived, &[]);
+                }
             }
+            TraceEventKind::Resumed => self.set_state(at, node, NodeState::Up),
             TraceEventKind::Paused => self.set_state(at, node, NodeState::Paused),
             TraceEventKind::DiskFailed => self.set_state(at, node, NodeState::Down),
             TraceEventKind::Died { .. } => {

@@ -51,3 +51,19 @@ fn page_has_its_recording_byte_for_byte() {
     fs::write(&file, cluster::internals::front::page::saved(RECORDING)).expect("a page");
     assert_eq!(saved_page::recording(&file), RECORDING);
 }
+
+#[test]
+fn page_of_a_simulated_run_tells_that_a_killed_node_returns() {
+    let home = Home::new();
+    let scenario = home.path().join("restart.toml");
+    let steps = "name = 'restart'\n[[step]]\nput = { key = 'k', value = 1 }\n\
+        [[step]]\nkill = 'node-3'\n[[step]]\nrevive = 'node-3'\n";
+    fs::write(&scenario, steps).expect("a file");
+
+    let file = home.path().join("run.html");
+    let mut run = cluster_in(home.path(), &["run", "--sim", "--seed=1", "--html"]);
+    run.arg(&file).arg(&scenario).assert().success();
+
+    let recording = saved_page::recording(&file);
+    assert_eq!(recording.matches(r#""event":"revived""#).count(), 1);
+}
