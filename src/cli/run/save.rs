@@ -30,7 +30,8 @@ const OTHER_FORMATS: [&str; 24] = [
 /// loops, and has at most 60 arrows. With -v, messages have the names and fields of the Raft paper.
 ///
 /// Any other name gets a self-contained page, which shows the same view as
-/// `cluster open` for every recorded moment. `cluster up --record` limits the size of the recording.
+/// `cluster open` for every recorded moment. `cluster up --record` limits the size of the recording. The page holds
+/// keys and values in compressed form; `cluster manual commands` shows how to search it.
 #[derive(Args)]
 #[command(after_help = "Examples:
   cluster save run.html

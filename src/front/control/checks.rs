@@ -21,7 +21,7 @@ use crate::trials::harness::condition::default_timeout;
 /// The last comparison of a wait begins just before its deadline, and should still tell whether the data differs.
 const MIN_TIMEOUT: Duration = Duration::from_secs(1);
 
-const TOO_SLOW: &str = "the time ended before all keys were read";
+const TOO_SLOW: &str = "the time ended before all keys were read, so allow a longer timeout";
 
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
