@@ -28,16 +28,17 @@ const BURST: Duration = Duration::from_secs(1);
 impl Environment {
     pub(in crate::external::processes) fn program_errors(&self) -> ProgramErrors {
         let printed = self.error_lines();
+        let now = SystemTime::now();
         let mut errors = ProgramErrors::default();
 
         for (requests, latest) in self.proxy.failures.list(MAX_REQUESTS) {
-            let period = latest.period.start..latest.period.end + PRINT_DELAY;
+            let period = latest.period.start..now.min(latest.period.end + PRINT_DELAY);
             errors.requests.push(requests);
             add_quote(&mut errors, &printed, &latest.receiver, period);
         }
 
         for last in last_of_each_node(&printed) {
-            let period = last.time - BURST..last.time + BURST;
+            let period = last.time - BURST..now;
             add_quote(&mut errors, &printed, &last.node, period);
         }
         errors
@@ -84,14 +85,36 @@ fn add_quote(
     period: Range<SystemTime>,
 ) {
     let is_wanted = |line: &&ErrorLine| line.node == *node && period.contains(&line.time);
-    let texts = printed.iter().filter(is_wanted).map(|line| &*line.text);
-    let lines = abridged(once_each(texts));
+    let wanted = Vec::from_iter(printed.iter().filter(is_wanted));
+
+    let finished = without_unfinished_repeat(&wanted, period.end);
+    let lines = abridged(once_each(finished.iter().map(|line| &*line.text)));
 
     let is_new = lines.last().is_some_and(|last| !errors.quotes(last));
     if is_new && errors.stderr.len() < MAX_QUOTES {
         let node = node.clone();
         errors.stderr.push(ErrorLines { node, lines });
     }
+}
+
+/// A program that repeats an error may be printing it again when the period ends. The quote would then end within the
+/// stack, and could lose the error's own line. So after the last new line, it ends at the longest pause.
+fn without_unfinished_repeat<'a>(
+    lines: &'a [&'a ErrorLine],
+    end: SystemTime,
+) -> &'a [&'a ErrorLine] {
+    // A repeat may have another time or port.
+    let mut seen = BTreeSet::new();
+    let is_new = |index: &usize| seen.insert(lines[*index].text.replace(char::is_numeric, ""));
+    let last_new = (0..lines.len()).filter(is_new).max().unwrap_or(0);
+
+    let pause_after = |index: &usize| {
+        let next = lines.get(index + 1).map_or(end, |next| next.time);
+        next.duration_since(lines[*index].time).unwrap_or_default()
+    };
+    let last = (last_new..lines.len()).max_by_key(pause_after);
+
+    last.map_or(lines, |last| &lines[..=last])
 }
 
 /// Keeps the last occurrence of each line, so that the latest of several equal errors stays whole.
@@ -110,4 +133,62 @@ fn abridged(mut lines: Vec<String>) -> Vec<String> {
         lines.splice(middle, ["…".to_owned()]);
     }
     lines
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const ERROR: &str = "KeyError: 'leaderId'";
+
+    fn at(milliseconds: usize) -> SystemTime {
+        SystemTime::UNIX_EPOCH + Duration::from_millis(milliseconds as u64)
+    }
+
+    /// Three tracebacks of 16 lines, 100 ms apart. Their first lines differ in a port.
+    fn tracebacks(node: &NodeId) -> Vec<ErrorLine> {
+        let mut lines = Vec::new();
+
+        for round in 0..3 {
+            let mut texts = vec![format!("Exception in a request from port 4660{round}")];
+            texts.extend(('a'..='n').map(|function| format!("  in {function}")));
+            texts.push(ERROR.to_owned());
+
+            lines.extend(texts.into_iter().zip(100 * round..).map(|(text, time)| {
+                let (node, time) = (node.clone(), at(time));
+                ErrorLine { node, time, text }
+            }));
+        }
+        lines
+    }
+
+    #[test]
+    fn repeated_error_is_quoted_once_wherever_the_period_cuts_it() {
+        let nodes = [NodeId::nth(2), NodeId::nth(3)];
+        let printed = Vec::from_iter(nodes.iter().flat_map(tracebacks));
+
+        let periods = (0..20).flat_map(|start| (200..220).map(move |end| (start, end)));
+
+        for (start, end) in periods {
+            let mut errors = ProgramErrors::default();
+            for node in &nodes {
+                add_quote(&mut errors, &printed, node, at(start)..at(end));
+            }
+
+            assert_eq!(errors.stderr.len(), 1, "{start}..{end}: {errors:?}");
+            assert_eq!(errors.stderr[0].lines.last().unwrap(), ERROR);
+        }
+    }
+
+    #[test]
+    fn new_line_is_quoted_however_late_it_comes() {
+        let node = NodeId::nth(2);
+        let mut printed = tracebacks(&node);
+        printed.last_mut().unwrap().text = "ValueError: another".to_owned();
+
+        let mut errors = ProgramErrors::default();
+        add_quote(&mut errors, &printed, &node, at(0)..at(216));
+
+        assert!(errors.quotes("ValueError: another"), "{errors:?}");
+    }
 }
