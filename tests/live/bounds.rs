@@ -173,9 +173,10 @@ fn fifty_nodes_start_in_two_gigabytes_of_address_space() {
 fn history_that_exceeds_the_address_space_is_refused() {
     let home = Home::new();
     let write = "{:process 1 :type :invoke :f :write :value 1}\n{:process 1 :type :ok :f :write}\n";
-    std::fs::write(home.path().join("long.edn"), write.repeat(500_000)).unwrap();
+    std::fs::write(home.path().join("long.edn"), write.repeat(60_000)).unwrap();
 
-    let output = run_within(500_000, "check long.edn", &home);
+    // The file itself fits, and only its operations do not. On a busy machine, the default budget could end first.
+    let output = run_within(200_000, "check long.edn --budget 1h", &home);
 
     let printed = String::from_utf8_lossy(&output.stderr);
     assert!(printed.contains("`ulimit -v`"), "{output:?}");
