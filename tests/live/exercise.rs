@@ -3,7 +3,6 @@
 use std::io::{BufRead, BufReader};
 use std::path::Path;
 use std::process::{Command, Stdio};
-use std::time::Duration;
 
 use assert_cmd::assert::Assert;
 use serde_json::{Value, json};
@@ -14,12 +13,9 @@ use crate::support::{
     signal,
 };
 
-/// An exercise takes much less time than this.
-const TOUR: Duration = Duration::from_secs(240);
-
 fn start_exercise(home: &Path, arguments: &[&str], typed: &str) -> Assert {
     let mut command = cluster_in(home, &["exercise"]);
-    command.args(arguments).write_stdin(typed).timeout(TOUR);
+    command.args(arguments).write_stdin(typed);
     command.assert()
 }
 
@@ -708,7 +704,7 @@ fn lesson_is_saved_while_another_one_runs() {
     let file = directory.path().join("lesson.html");
 
     let mut saving = up.run(&["exercise", "stale-read", "--html"]);
-    saving.arg(&file).timeout(TOUR).assert().success();
+    saving.arg(&file).assert().success();
 
     assert!(file.exists());
     up.says(&["status", "--cluster", "exercise"]);

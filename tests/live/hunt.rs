@@ -7,10 +7,7 @@ use crate::support::{Home, cluster_in};
 fn report(home: &Home, arguments: &[&str], exit: i32) -> Value {
     let mut command = cluster_in(home.path(), arguments);
     command.current_dir(home.path()).arg("--json");
-    let done = command
-        .timeout(std::time::Duration::from_secs(300))
-        .assert()
-        .code(exit);
+    let done = command.assert().code(exit);
     serde_json::from_slice(&done.get_output().stdout).unwrap()
 }
 

@@ -1,14 +1,10 @@
 //! The lessons for the chapters after ours: `cap`, `consistency` and `log`.
 
-use std::time::Duration;
-
 use serde_json::Value as Json;
 use tempfile::TempDir;
 
 use crate::support::{cluster_in, saved_page};
 
-/// A lesson takes much less time than this.
-const TIMEOUT: Duration = Duration::from_secs(240);
 const MAX_SAVED_BYTES: u64 = 2_000_000;
 
 /// Runs `cluster exercise`, which must succeed, and returns what it prints with single spaces.
@@ -16,7 +12,7 @@ fn exercise(arguments: &[&str]) -> String {
     let home = TempDir::new().expect("a directory");
     let mut command = cluster_in(home.path(), &["exercise"]);
 
-    let assert = command.args(arguments).timeout(TIMEOUT).assert().success();
+    let assert = command.args(arguments).assert().success();
     let printed = String::from_utf8_lossy(&assert.get_output().stdout);
 
     Vec::from_iter(printed.split_whitespace()).join(" ")

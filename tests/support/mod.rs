@@ -30,6 +30,9 @@ pub const BINARY: &str = env!("CARGO_BIN_EXE_cluster");
 /// Long enough for slow machines. Only a broken test waits this long.
 pub const TIMEOUT: Duration = Duration::from_secs(60);
 
+/// Ends a command that hangs. One that computes for 12 s takes a minute while ten tests share two cores.
+const COMMAND_TIMEOUT: Duration = Duration::from_secs(300);
+
 /// For a command that waits for something that must happen. It ends before [`TIMEOUT`], and says what is missing.
 pub const PATIENT: &str = "--timeout=50s";
 
@@ -219,7 +222,7 @@ pub fn cluster_in(home: &Path, arguments: &[&str]) -> Command {
     clean(&mut process, home);
     process.args(arguments);
     let mut command = Command::from_std(process);
-    command.timeout(TIMEOUT);
+    command.timeout(COMMAND_TIMEOUT);
     command
 }
 

@@ -12,7 +12,6 @@ mod schema;
 mod time;
 
 use std::path::PathBuf;
-use std::time::Duration;
 
 use tempfile::TempDir;
 
@@ -45,13 +44,10 @@ pub fn text(name: &str) -> String {
     std::fs::read_to_string(folder().join(format!("{name}.toml"))).expect("a scenario")
 }
 
-/// Returns the command `cluster run` with these arguments. Only a broken scenario reaches the
-/// timeout.
+/// Returns the command `cluster run` with these arguments.
 pub fn run(home: &TempDir, arguments: &[&str]) -> support::Command {
     let all = [&["run"], arguments].concat();
-    let mut command = support::cluster_in(home.path(), &all);
-    command.timeout(Duration::from_secs(300));
-    command
+    support::cluster_in(home.path(), &all)
 }
 
 /// Writes a scenario to a file.
