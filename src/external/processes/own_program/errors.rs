@@ -154,10 +154,13 @@ mod tests {
             texts.extend(('a'..='n').map(|function| format!("  in {function}")));
             texts.push(ERROR.to_owned());
 
-            lines.extend(texts.into_iter().zip(100 * round..).map(|(text, time)| {
-                let (node, time) = (node.clone(), at(time));
-                ErrorLine { node, time, text }
-            }));
+            for (text, milliseconds) in texts.into_iter().zip(100 * round..) {
+                lines.push(ErrorLine {
+                    node: node.clone(),
+                    time: at(milliseconds),
+                    text,
+                });
+            }
         }
         lines
     }
