@@ -46,7 +46,7 @@ describe("a story", { concurrency: 4 }, () => {
 
   it("tells why the delete of a missing key is refused", async (test) => {
     const cluster = await Cluster.up(test, "--raft");
-    await cluster.send("node-1", "DELETE", "x");
+    await cluster.send(await cluster.leader(), "DELETE", "x");
     await cluster.settle();
 
     inOrder(await stepsOf(cluster, 0), "appends", "sends entry 2 (delete x)", "no effect", "x does not exist");
@@ -116,6 +116,14 @@ describe("a story", { concurrency: 4 }, () => {
 
     const { steps } = operationStory(recording, recording.operations[0]);
     inOrder(steps, "node-3 confirms", "second round", "acknowledges");
+  });
+
+  it("commits a write that only the response to a heartbeat confirms", async (test) => {
+    const cluster = await Cluster.up(test, "--replication=quorum", "--nodes=2");
+    await cluster.run("link", "node-2", "node-1", "--one-way", "--only=replicate", "--loss=100%");
+    await put(cluster, "x", 1);
+
+    inOrder(await stepsOf(cluster, 0), "2 of 2 nodes hold it. That is a quorum", "acknowledges");
   });
 
   it("copies a key with an equals sign between sites", async (test) => {

@@ -60,22 +60,10 @@ export class Copies {
       if (copy) story.plan(message.sent, () => this.tellDeparture(copy));
       else if (commit > 0 && message.fate === "arrived") story.plan(message.arrives, () => this.tellCommitNotice(message, commit));
       else if (message.stored) story.plan(message.sent, () => this.tellConfirmation(message));
-      else if (this.mayConfirmSyncWrite(message)) story.plan(message.arrives, () => this.tellConfirmation({ ...message, sent: message.arrives, stored: message.lastIndex }));
+      else if (mayConfirm(message)) story.plan(message.arrives, () => this.tellConfirmation({ ...message, sent: message.arrives, stored: message.lastIndex }));
       else if (isRejection(message)) story.plan(message.sent, () => this.tellRejection(message));
       else if (message.type === "install-snapshot" && message.fate === "arrived") story.plan(message.arrives, () => this.tellSnapshot(message));
     }
-  }
-
-  /**
-   * The response to a heartbeat names the follower's last entry, so the leader counts it as a confirmation. In `sync`, a
-   * heartbeat follows the commit at once, and its response may overtake that of the slowest follower's append.
-   * @param {Message} message
-   */
-  mayConfirmSyncWrite({ type, fate, term, lastTerm }) {
-    if (this.story.mode.replication !== "sync" || type !== "heartbeat-ack") return false;
-
-    // A log that ends in another term may have another entry at the index of the write.
-    return fate === "arrived" && lastTerm === term;
   }
 
   /** Puts what earlier periods have left unfinished into the first picture: open writes, and copies on their links. */
@@ -361,6 +349,16 @@ export class Copies {
     picture.discardNotes.set(node, discardNote(write));
     return say("{node} discards {writes}, which its leader does not have.", { node, writes: writeText(write) });
   }
+}
+
+/**
+ * The response to a heartbeat names the follower's last entry, so the leader counts it as a confirmation. It may overtake
+ * the response to the append.
+ * @param {Message} message
+ */
+function mayConfirm({ type, fate, term, lastTerm }) {
+  // A log that ends in another term may have another entry at the index of the write.
+  return type === "heartbeat-ack" && fate === "arrived" && lastTerm === term;
 }
 
 /** Returns whether a snapshot has replaced a log. The snapshot of a leader without data leaves an empty one. @param {View} view @param {View} before */
