@@ -25,7 +25,8 @@ use crate::model::wire::services::start_order;
 use crate::model::wire::subject::StoreUnderTest;
 use crate::os::process::RunningProcess;
 
-const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(20);
+/// The process also removes the temporary files of its nodes. On a busy machine, those of PostgreSQL can take 20 s.
+const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(60);
 pub(crate) const END_OF_PROCESSES: &str =
     "the processes to end; after their grace period, they get SIGKILL";
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
