@@ -494,11 +494,13 @@ fn long_headers_of_a_write_are_refused() {
 }
 
 #[test]
+#[cfg_attr(unoptimized, ignore = "needs the optimizer; scripts/test runs it")]
 fn half_open_clients_exhaust_neither_connections_nor_disk_files() {
     let home = tempfile::TempDir::new().expect("a directory");
     let script = format!(
-        "ulimit -n 1300 && exec {} up --port 0 --control-port 0 --raft --data-dir \"$XDG_RUNTIME_DIR/data\"",
-        support::quoted(support::BINARY)
+        "ulimit -n 1300 && exec {} up --port 0 --control-port 0 --raft {} --data-dir \"$XDG_RUNTIME_DIR/data\"",
+        support::quoted(support::BINARY),
+        support::STEADY.join(" ")
     );
     let mut process = std::process::Command::new("bash");
     support::clean(&mut process, home.path());
@@ -510,7 +512,7 @@ fn half_open_clients_exhaust_neither_connections_nor_disk_files() {
         child,
     };
     up.await_state();
-    up.run(&["wait", "leader"]).assert().success();
+    up.says(&["wait", "leader", support::PATIENT]);
     let control = up.state()["control"].as_str().expect("a URL").to_owned();
     let mut open = Vec::new();
     for url in [up.url(1), up.url(2), control] {
@@ -530,7 +532,7 @@ fn half_open_clients_exhaust_neither_connections_nor_disk_files() {
             // hundreds of them take longer than its timeout.
             if index % 100 == 99 {
                 // On a busy machine, the leader may change meanwhile.
-                up.says(&["put", "k", "1", "--retry"]);
+                up.says(&["put", "k", "1", "--retry", support::PATIENT]);
             }
         }
         // This test itself may open only so many connections at once.
@@ -538,7 +540,7 @@ fn half_open_clients_exhaust_neither_connections_nor_disk_files() {
     }
     up.says(&["kill", "node-3"]);
     up.says(&["revive", "node-3"]);
-    up.run(&["wait", "leader", "equal"]).assert().success();
+    up.says(&["wait", "leader", "equal", support::PATIENT]);
     let status = up.json(&["status", "--json"]);
     let rows = status["nodes"].as_array().expect("rows");
     assert!(

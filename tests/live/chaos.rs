@@ -552,8 +552,10 @@ fn page_of_a_run_has_its_views_operations_and_verdict() {
 #[test]
 fn two_leaders_at_the_same_time_are_found() {
     let home = TempDir::new().expect("a directory");
+
+    // A fault must outlast the failover by two election timeouts. These last up to 2.6 s, enough for busy cores.
     let flags = words(
-        "--up '--nodes 3' --for 8s --rate 20 --seed 7 \
+        "--up '--nodes 3' --for 16s --rate 10 --seed 7 \
          --faults partition --target leader --expect one-leader",
     );
     let report = report(&home, &flags);
