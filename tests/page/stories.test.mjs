@@ -118,12 +118,18 @@ describe("a story", { concurrency: 4 }, () => {
     inOrder(steps, "node-3 confirms", "second round", "acknowledges");
   });
 
-  it("commits a write that only the response to a heartbeat confirms", async (test) => {
+  it("takes the response to a heartbeat as a confirmation for a quorum, unless its term is later", async (test) => {
     const cluster = await Cluster.up(test, "--replication=quorum", "--nodes=2");
     await cluster.run("link", "node-2", "node-1", "--one-way", "--only=replicate", "--loss=100%");
     await put(cluster, "x", 1);
 
     inOrder(await stepsOf(cluster, 0), "2 of 2 nodes hold it. That is a quorum", "acknowledges");
+
+    const inLaterTerm = (_, value) => (value?.type === "heartbeat-ack" ? { ...value, term: 99, lastTerm: 99 } : value);
+    const recording = recordingOf(cluster.lines.map((line) => JSON.stringify(JSON.parse(line), inLaterTerm)));
+
+    const { steps } = operationStory(recording, recording.operations[0]);
+    assert.doesNotMatch(wholeText(steps), /2 of 2/);
   });
 
   it("copies a key with an equals sign between sites", async (test) => {

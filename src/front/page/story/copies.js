@@ -60,7 +60,7 @@ export class Copies {
       if (copy) story.plan(message.sent, () => this.tellDeparture(copy));
       else if (commit > 0 && message.fate === "arrived") story.plan(message.arrives, () => this.tellCommitNotice(message, commit));
       else if (message.stored) story.plan(message.sent, () => this.tellConfirmation(message));
-      else if (mayConfirm(message)) story.plan(message.arrives, () => this.tellConfirmation({ ...message, sent: message.arrives, stored: message.lastIndex }));
+      else if (mayConfirm(message)) story.plan(message.arrives, () => this.tellHeartbeatResponse(message));
       else if (isRejection(message)) story.plan(message.sent, () => this.tellRejection(message));
       else if (message.type === "install-snapshot" && message.fate === "arrived") story.plan(message.arrives, () => this.tellSnapshot(message));
     }
@@ -229,6 +229,14 @@ export class Copies {
 
     const replaced = picture.struck.slice(struck).map(writeText);
     return replaced.length > 0 ? say("{node} discards {writes}, which its leader does not have.", { node, writes: LISTS.format(replaced) }) : "";
+  }
+
+  /** @param {Message} message */
+  tellHeartbeatResponse(message) {
+    // A node in a later term responds to a deposed leader too, but confirms nothing.
+    if (message.term !== this.picture.view(message.to).term) return;
+
+    this.tellConfirmation({ ...message, sent: message.arrives, stored: message.lastIndex });
   }
 
   /** Tells a confirmation for which a leader waits, and what the leader does then. @param {Message} message */
